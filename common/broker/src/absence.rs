@@ -1,11 +1,12 @@
 //! Preserves a node's access control state between sessions.
 //!
-//! Peer-to-peer connections survive the loss of a control connection, and a node that leaves
-//! gracefully may still be delivering its remaining data. An offline node therefore keeps its
-//! permits (the actions that it and each peer may perform on each other) for a grace period.
+//! A node's peer-to-peer connections can outlive its session: the control connection may drop, or
+//! the node may still be flushing data after a graceful shutdown. To keep those connections
+//! working, the node's permissions remain in effect for a grace period.
 //!
-//! The broker still remembers the node after the grace period ends. A peer that was also offline at
-//! that point can then be sent the updated permit when it reconnects.
+//! When the grace period ends, the node's peers are sent updated permissions. Some of them may be
+//! offline at the time, so the broker keeps a record of the node and updates those peers when they
+//! reconnect.
 
 use std::time::{Duration, Instant};
 

@@ -1,8 +1,8 @@
 //! Tracks nodes that stay online by sending periodic announcements instead of holding a control
 //! connection.
 //!
-//! This is intended for storage nodes that only use HTTP. Such a node is not a member of the
-//! broker, so it never receives messages and is never introduced to peers.
+//! This is intended for storage nodes that only use HTTP. These nodes have no session, so the
+//! broker never sends them messages or introduces them to peers.
 //!
 //! A node with a control connection can send announcements too. In that case, the connection
 //! determines whether the node is online, and this module only stores the announcement's contents.
@@ -19,7 +19,7 @@ use meetpoint_proto::{ClusterName, Code, NodeId};
 
 use crate::Broker;
 use crate::api::{AnnouncedNode, Census, Event, NotAnnounced, Output, PeerView, Stamp};
-use crate::judge::{Claims, Ruling};
+use crate::judge::{AdmissionResult, Claims};
 use crate::state::{AnnouncedPresence, LatestAnnouncement, Timer};
 
 /// How long an announcement counts. A node that repeats it every half minute may lose two.
@@ -51,7 +51,7 @@ impl Broker {
             return Ok(());
         }
         let claims = Claims { declared: None, node_addr: None, local_ip: source };
-        match Ruling::new(config, source, &claims).verdict {
+        match AdmissionResult::new(config, source, &claims).verdict {
             Admission::Reject(code) => Err(NotAnnounced::Refused(code)),
             _ if self.sources.members(source) >= self.limits.members_per_source => {
                 Err(NotAnnounced::Refused(Code::SourceFull))

@@ -1,5 +1,5 @@
-//! Selects which of a node's candidate addresses are shared with a peer, and which port range the
-//! peer should try if the node is behind a symmetric NAT.
+//! Selects the candidate addresses to share with a node's peer. For a node behind a symmetric NAT,
+//! this module also predicts the port range that the peer should try.
 //!
 //! A public address is only shared if the server has observed the node at that IP address. This
 //! prevents a node from directing its peers' traffic at a third party. Private addresses are always
@@ -26,7 +26,7 @@ const PRIVATE_PREFIX_V6: u32 = 48;
 const FIRST_PORT: u16 = 1_024;
 
 impl Broker {
-    /// Sets the private networks that can reach each other.
+    /// Sets the private address ranges that are routable to each other.
     ///
     /// If the list is empty, private addresses that share a prefix are assumed to be mutually
     /// reachable.
@@ -78,7 +78,7 @@ impl Broker {
             candidates.push(Candidate { kind: CandidateKind::Mapped, addr: mapping.addr });
         }
 
-        // `hosts` only contains a public address if the server has observed the node there.
+        // All public addresses in `hosts` have been confirmed by the server's own observations.
         let public_hosts =
             node.hosts.iter().filter(|addr| !is_local(addr) && !node.mappings().any(|known| known == **addr));
         candidates.extend(public_hosts.map(host));
@@ -88,9 +88,9 @@ impl Broker {
         if is_same_site || (node.is_inside && recipient.is_inside && !candidates.is_empty()) {
             candidates.extend(local_hosts.map(host));
         } else if !candidates.is_empty() || !node.relays.is_empty() || node.relay_allocation.is_some() {
-            // The recipient may not actually have a route to these addresses, so they are only
-            // added if the node has another candidate or a relay. They must not trigger an
-            // introduction on their own.
+            // The recipient may not have a route to these addresses, so they are not enough to
+            // justify an introduction. Add them only if the node also has another candidate or a
+            // relay.
             candidates.extend(local_hosts.filter(|addr| self.may_have_route(recipient, addr.ip())).map(host));
         }
 
@@ -98,8 +98,8 @@ impl Broker {
         candidates
     }
 
-    /// Returns whether `from` may have a route to the private address `ip`, which belongs to a peer
-    /// behind a different public address.
+    /// Returns whether `from` might have a route to `ip`, the private address of a peer that is
+    /// behind a different NAT.
     fn may_have_route(&self, from: &Presence, ip: IpAddr) -> bool {
         let mut own_ips = from.hosts.iter().map(SocketAddr::ip);
 

@@ -16,7 +16,7 @@ impl Broker {
     /// Adds a cluster or updates its configuration.
     ///
     /// If the effective network type changes, all members are reevaluated. If only `admit_relayed`
-    /// changes, reevaluation is limited to the members it affects.
+    /// changes, reevaluation is limited to relayed members and members on probation.
     pub(crate) fn set_cluster(&mut self, now: Instant, config: ClusterConfig) {
         let Some(cluster) = self.clusters.get_mut(&config.name) else {
             let mut cluster = Cluster::new(config);
@@ -32,7 +32,7 @@ impl Broker {
         let members: Vec<ConnId> = cluster.members.values().copied().collect();
         if network_changed {
             for &conn in &members {
-                self.cluster_changed(now, conn);
+                self.handle_network_type_change(now, conn);
             }
 
             // The new network type allows different candidates, so pending requests may be able to
@@ -42,17 +42,17 @@ impl Broker {
             }
         } else if relaying_changed {
             for &conn in &members {
-                self.relaying_changed(now, conn);
+                self.handle_admit_relayed_change(now, conn);
             }
         }
     }
 
-    /// Handles a change to this server's STUN and relay addresses by making the members that use
-    /// them rejoin.
+    /// Handles a change to this server's STUN and relay addresses. Members that use the old
+    /// addresses are told to rejoin.
     ///
     /// Members that are connected through another server use that server's addresses, and members
     /// of a private cluster use none, so neither group is affected.
-    pub(crate) fn moved(&mut self, now: Instant, Site { stun, relay }: Site) {
+    pub(crate) fn handle_server_address_change(&mut self, now: Instant, Site { stun, relay }: Site) {
         self.relay = relay;
         for cluster in self.clusters.values_mut() {
             cluster.config.stun.clone_from(&stun);

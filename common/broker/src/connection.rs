@@ -1,7 +1,7 @@
 //! The lifecycle of a control connection.
 //!
 //! This module checks which messages are allowed in each phase of a connection and cleans up when
-//! it closes.
+//! the connection closes.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -61,8 +61,8 @@ impl Broker {
         self.heard(now, conn);
         let Some(state) = self.conns.get(&conn) else { return };
         match (&state.phase, message) {
-            (Phase::Greeting, ClientMessage::Hello(hello)) => self.hello(now, conn, *hello),
-            (Phase::Challenged(_), ClientMessage::Proof(proof)) => self.proof(now, conn, proof),
+            (Phase::Greeting, ClientMessage::Hello(hello)) => self.handle_hello(now, conn, *hello),
+            (Phase::Challenged(_), ClientMessage::Proof(proof)) => self.handle_proof(now, conn, proof),
             (Phase::Resuming(_), ClientMessage::Leave) => self.abandon(now, conn),
             (Phase::Resuming(_), _) => {}
             (Phase::Member(presence), message)
@@ -96,7 +96,7 @@ impl Broker {
             ClientMessage::CancelConnect { request } => self.cancel(conn, request),
             ClientMessage::TicketResult { ticket, outcome, rtt_us } => {
                 let rtt = rtt_us.map(|us| Duration::from_micros(u64::from(us)));
-                self.ticket_result(now, conn, ticket, (outcome, rtt));
+                self.handle_ticket_result(now, conn, ticket, (outcome, rtt));
             }
             ClientMessage::PathEnded { peer } => {
                 self.release_watch(now, conn, peer);

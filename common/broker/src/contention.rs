@@ -1,18 +1,18 @@
 //! Resolves conflicts between two processes that use the same key, or two nodes that use the same
 //! name.
 //!
-//! When a second process joins with the key of a connected member, it is usually the same machine
-//! after a restart. However, it can also be a different machine with a cloned disk, in which case
-//! the two would keep replacing each other forever. The broker therefore pings the existing member
-//! first. If the member responds, it keeps its session and the second process is rejected.
-//! Otherwise, the broker assumes that the member has crashed or lost connectivity and admits the
-//! second process.
+//! When a second process joins with the same key as a connected member, the usual cause is a
+//! restart. However, the process may also be running on a clone of the member's machine, and the
+//! two would then keep disconnecting each other. To tell these cases apart, the broker pings the
+//! existing member. If the member responds, the new process is rejected. If not, the broker assumes
+//! the member has crashed or lost connectivity and admits the new process.
 //!
-//! A process that is merely reconnecting replaces its previous connection immediately. It is
-//! recognized by its instance ID or, if it runs an older Meetpoint version, by its resume token.
+//! A process that is merely reconnecting replaces its previous connection immediately. The broker
+//! recognizes the process by its instance ID (or by its resume token, for older Meetpoint
+//! versions).
 //!
-//! Name conflicts with an ephemeral member are resolved the same way. An ephemeral member's key is
-//! lost when its process exits, so its name is only reserved while it responds to pings.
+//! Name conflicts with an ephemeral member are resolved the same way. Ephemeral members lose their
+//! key when they exit, so their names are only reserved for as long as they respond to pings.
 
 use std::time::{Duration, Instant};
 

@@ -1,12 +1,13 @@
-//! The peer directory: the list of online members that every member receives.
+//! Maintains the peer directory, a list of a cluster's online nodes, and distributes it to members.
 //!
-//! The size of the directory is limited by
-//! [`Limits::announced_peers`](crate::Limits::announced_peers). Members that are not listed can
-//! still be looked up by name or ID.
+//! The directory holds up to [`Limits::announced_peers`](crate::Limits::announced_peers) entries.
+//! In larger clusters, the remaining nodes are left out, but peers can still connect to them by
+//! name or ID.
 //!
-//! Changes are pushed immediately to a limited number of members, called *subscribers*. The rest
-//! receive them later (see [`lagging`]). This bounds the number of messages per join, regardless of
-//! cluster size. A message that goes to many members is encoded only once.
+//! Sending every change to every member would not scale, so only a limited number of members (the
+//! *subscribers*) receive updates immediately. Updates for all other members are deferred (see
+//! [`lagging`]). As a result, the number of messages triggered by a join does not grow with the
+//! cluster. Each broadcast message is serialized once and shared by all recipients.
 
 mod lagging;
 
@@ -22,7 +23,7 @@ use crate::state::{Phase, Presence};
 /// Peers in one page of the directory, about 1.5 KiB. A connection's buffers grow to its largest message and do not shrink,
 /// and there may be ten thousand connections.
 const PEERS_PER_PAGE: usize = 10;
-const _: () = assert!(PEERS_PER_PAGE <= PEERS_PER_MESSAGE, "a page is a message");
+const _: () = assert!(PEERS_PER_PAGE <= PEERS_PER_MESSAGE, "a page must fit in one message");
 
 impl Broker {
     /// Sends a new member the directory, in pages. The member may be in the directory itself.

@@ -1,12 +1,11 @@
-//! Classifies a member using STUN.
+//! Determines a member's network class using STUN.
 //!
-//! Once the member's address has been observed, the broker tests whether it is reachable by
-//! requesting *dial-backs*: nonces sent from an address that the member has never contacted. The
-//! results determine the member's network class.
+//! After observing a member's address, the broker tests whether the address is publicly reachable.
+//! The test is a *dial-back*: a nonce sent to the member from an address it has never contacted.
 //!
-//! Reachability is proven for an address rather than a node, so the nonce of each dial-back is
-//! stored together with its destination. If the address changes, the class is downgraded
-//! immediately, and reachability must be proven again for the new address.
+//! A successful test only applies to the address that was tested, so each nonce is stored with its
+//! destination. If the member's address changes, its class is downgraded until the new address
+//! passes the test.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -35,7 +34,7 @@ impl Broker {
         presence.dial_back = None;
         let is_new = presence.observed.is_empty();
         if discovery.must_prove {
-            self.must_prove(now, conn);
+            self.require_reachability_proof(now, conn);
             if is_new {
                 self.settle(conn, Found::new(discovery.answered, Evidence::Observed), row);
             }
@@ -184,7 +183,7 @@ impl Broker {
         let Some(discovery) = self.presence(conn).and_then(|presence| presence.discovery) else { return };
         match self.discovered(conn, discovery) {
             (row, Ok(found)) => {
-                self.passed(conn);
+                self.end_probation(conn);
                 self.settle(conn, found, row);
             }
             (row, Err(code)) => self.failed(now, conn, discovery, (code, row)),
@@ -201,7 +200,7 @@ impl Broker {
     ) {
         let interval = self.limits.dial_back_interval;
         if discovery.must_prove {
-            self.must_prove(now, conn);
+            self.require_reachability_proof(now, conn);
         }
         let Some(presence) = self.presence_mut(conn) else { return };
         if presence.probation.is_none() {
@@ -287,7 +286,7 @@ impl Broker {
         presence.hosts.shrink_to_fit();
         self.unmute(conn);
         if has_mapped_anew {
-            self.mapping_changed(now, conn);
+            self.handle_mapping_change(now, conn);
         }
         self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);

@@ -1,9 +1,9 @@
-//! Handling of dormant members, which are asleep and maintain only their control connection.
+//! Handles dormant members: nodes that are sleeping and keep only their control connection open.
 //!
 //! A dormant member keeps its network class. It receives no introductions, directory updates or
 //! dial-backs (reachability tests), and is never asked to send a dial-back to another node.
-//! Admission deadlines keep running during dormancy, so the broker wakes any member that has not
-//! finished classification.
+//! Admission timeouts are not paused while a member sleeps, so the broker wakes any member whose
+//! classification is incomplete.
 
 use std::time::Instant;
 
@@ -37,7 +37,7 @@ impl Broker {
         // The empty page ends the directory: the peers that it lacks have left.
         self.send(conn, ServerMessage::Peers { peers: Vec::new() });
         if is_observed {
-            self.mapping_changed(now, conn);
+            self.handle_mapping_change(now, conn);
         }
         self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);

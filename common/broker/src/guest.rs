@@ -1,8 +1,8 @@
-//! Admits guests to a peer introducer.
+//! Admits peers to a broker that runs on a node instead of a server.
 //!
 //! When no server is reachable, a publicly reachable node can introduce its peers to each other.
-//! These peers are its *guests*. They become members of that node's broker without going through
-//! the join handshake.
+//! The node runs its own broker for this purpose. The peers, called *guests*, are added to that
+//! broker without a join handshake.
 
 use std::net::SocketAddr;
 use std::time::Instant;

@@ -2,14 +2,14 @@
 //!
 //! When `hello` arrives, the broker runs all checks that need no cryptography and responds with
 //! `challenge`. When `proof` arrives, it verifies the node's signature and asks the registry to
-//! check the node's credentials. One valid credential is enough, and a registered node needs none
-//! because its signature identifies it. Once the registry has stored the join, the broker sends
-//! `welcome` and starts the session.
+//! check the node's credentials. A new node needs at least one valid credential, while a registered
+//! node is identified by its signature alone. Once the registry has stored the join, the broker
+//! sends `welcome` and starts the session.
 //!
-//! A *foreign server* has the cluster's public key but not its private key. It only admits nodes
-//! that already have a membership certificate, which are called *visitors*. A foreign server never
-//! receives proofs for join tokens or cluster secrets and does not issue certificates. It closes a
-//! visitor's session when the certificate expires.
+//! The cluster's *home server* holds its private key. A node can also join through a *foreign
+//! server*, which has only the public key, and is then called a *visitor*. Visitors must already
+//! have a membership certificate. A foreign server never receives proofs for join tokens or cluster
+//! secrets and does not issue certificates. A visitor's session ends when its certificate expires.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -31,7 +31,7 @@ use crate::api::{
     AdmissionProof, AdmitRequest, ClusterConfig, ConnId, Event, Output, SecretProof, StunCredential,
     TokenProof,
 };
-use crate::judge::{Claims, Ruling};
+use crate::judge::{AdmissionResult, Claims};
 use crate::passes::check_length;
 use crate::state::{Cluster, Joining, Phase, Presence, Rights, Timer};
 use crate::{Broker, millis};
@@ -41,7 +41,7 @@ const APPROVAL_RETRY_MS: u64 = 5_000;
 
 impl Broker {
     /// Handles a `hello` message by either challenging or rejecting the node.
-    pub(crate) fn hello(&mut self, now: Instant, conn: ConnId, hello: Hello) {
+    pub(crate) fn handle_hello(&mut self, now: Instant, conn: ConnId, hello: Hello) {
         match self.check_hello(conn, &hello) {
             Err(refusal) => {
                 if refusal.code == Code::LoopbackInPublicCluster
@@ -87,7 +87,7 @@ impl Broker {
 
         let source = self.conns.get(&conn).map(|state| state.source.ip());
         let source = source.ok_or_else(|| Refusal::new(Code::OutOfOrder))?;
-        match Ruling::new(&cluster.config, source, &Claims::from(hello)).verdict {
+        match AdmissionResult::new(&cluster.config, source, &Claims::from(hello)).verdict {
             Admission::Reject(code) => {
                 Err(Refusal::new(code).detail(format!("the node is connecting from {source}")))
             }
@@ -99,8 +99,8 @@ impl Broker {
 
     /// Returns a cluster's name with its registered casing, or `text` itself if no cluster matches.
     ///
-    /// The result is only used in the error detail. A name with different casing cannot simply be
-    /// accepted, because nodes sign the exact name and derive keys from it.
+    /// This lets the error tell the node the correct casing. The server cannot simply ignore case,
+    /// because nodes sign the exact name and derive keys from it.
     fn registered_cluster_name<'a>(&'a self, text: &'a str) -> &'a str {
         let mut names = self.clusters.keys().map(ClusterName::as_str);
         names.find(|name| is_same_name(name, text)).unwrap_or(text)
@@ -145,8 +145,8 @@ impl Broker {
         }
     }
 
-    /// Handles a `proof` message. If the proof is valid, admission continues.
-    pub(crate) fn proof(&mut self, now: Instant, conn: ConnId, proof: Proof) {
+    /// Verifies a `proof` message and then either continues with admission or rejects the node.
+    pub(crate) fn handle_proof(&mut self, now: Instant, conn: ConnId, proof: Proof) {
         let Some(state) = self.conns.get_mut(&conn) else { return };
         let Phase::Challenged(mut joining) = std::mem::replace(&mut state.phase, Phase::Greeting) else {
             return;
@@ -194,7 +194,7 @@ impl Broker {
             ephemeral: joining.hello.ephemeral,
             renamable: joining.hello.renamable,
             declared: joining.hello.declared,
-            class: cluster.and_then(|cluster| Ruling::new(&cluster.config, source, &claims).class()),
+            class: cluster.and_then(|cluster| AdmissionResult::new(&cluster.config, source, &claims).class()),
             source,
             version: joining.hello.version.clone(),
             profile: joining.hello.profile.clone(),
@@ -208,8 +208,8 @@ impl Broker {
         self.outputs.push_back(Output::Admit(Box::new(request)));
     }
 
-    /// Verifies as much of a proof as possible without the registry and returns the credentials the
-    /// node presented.
+    /// Verifies the parts of a proof that do not need the registry. Returns the credentials that
+    /// the node presented.
     fn check_proof(
         &self,
         now: Instant,
@@ -288,7 +288,7 @@ impl Broker {
         }
     }
 
-    /// Replaces a joining node's requested name if the registry has assigned it one.
+    /// Overrides a joining node's requested name with the name assigned by the registry, if any.
     pub(crate) fn assign_name(&mut self, conn: ConnId, name: Option<NodeName>) {
         let phase = self.conns.get_mut(&conn).map(|state| &mut state.phase);
         if let (Some(Phase::Admitting(joining)), Some(name)) = (phase, name) {
@@ -297,7 +297,7 @@ impl Broker {
     }
 
     /// Sends `welcome` and starts the session once the registry has stored the join.
-    pub(crate) fn admitted(
+    pub(crate) fn complete_join(
         &mut self,
         now: Instant,
         conn: ConnId,
@@ -319,8 +319,8 @@ impl Broker {
         };
 
         // Repeat the checks, because the cluster may have changed while the request was in flight.
-        let ruling = Ruling::new(&cluster.config, source.ip(), &Claims::from(&joining.hello));
-        if let Admission::Reject(code) = ruling.verdict {
+        let result = AdmissionResult::new(&cluster.config, source.ip(), &Claims::from(&joining.hello));
+        if let Admission::Reject(code) = result.verdict {
             return self.refuse(now, conn, Refusal::new(code));
         }
         if cluster.is_revoked(&joining.hello.node_id, not_after_unix_s) {
@@ -366,7 +366,7 @@ impl Broker {
 
         let resume = resume_token.or(joining.hello.resume);
         let presence = Presence { resume, ..new_presence(now, *joining, certificate) };
-        self.enter(now, conn, presence, &ruling);
+        self.start_session(now, conn, presence, &result);
 
         if needs_credential {
             // The cluster became effectively PUBLIC while the request was in flight.
@@ -390,7 +390,13 @@ impl Broker {
 
     /// Starts a session by adding the node to the cluster, setting its timers and announcing it to
     /// its peers.
-    pub(crate) fn enter(&mut self, now: Instant, conn: ConnId, mut presence: Presence, ruling: &Ruling) {
+    pub(crate) fn start_session(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        mut presence: Presence,
+        result: &AdmissionResult,
+    ) {
         self.begin_standing(now, conn, &mut presence);
         let name = presence.cluster.clone();
         let node = presence.node;
@@ -439,12 +445,13 @@ impl Broker {
         self.send_directory(conn);
         self.plan_lag_search(now, &name);
 
-        // If the class is already known, `apply_ruling` announces the node along with its class.
-        if ruling.class().is_none() {
+        // If the class is already known, `apply_admission_result` announces the node along with its
+        // class.
+        if result.class().is_none() {
             self.announce(conn);
         }
         self.ask(now, conn);
-        self.apply_ruling(now, conn, ruling);
+        self.apply_admission_result(now, conn, result);
         self.retry_waiting_for(now, conn);
     }
 }
@@ -456,7 +463,7 @@ struct ValidatedHello {
     capabilities: Vec<Capability>,
 }
 
-/// Checks that the credentials listed in `hello` are within the limits, and that a visitor has
+/// Checks that the credentials in `hello` do not exceed the size limits and that a visitor has
 /// included its certificate.
 ///
 /// A `hello` without any credentials is accepted here, because only the registry knows whether the

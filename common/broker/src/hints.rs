@@ -1,7 +1,7 @@
-//! A cache of reported NAT behavior, used as a hint for other nodes behind the same NAT.
+//! Caches the NAT behavior that nodes report, as a hint for other nodes behind the same NAT.
 //!
-//! A node's `welcome` message includes the behavior that was last reported from the same address in
-//! the same cluster. The node can then test for the most likely behavior first.
+//! When a node joins, its `welcome` message includes the most recent report from the same IP
+//! address and cluster. The node can then test for the most likely behavior first.
 //!
 //! Hints are unreliable: carriers put many customers with different routers behind one address, and
 //! nodes can lie. For that reason, hints never affect classification or introductions. A wrong hint

@@ -1,15 +1,18 @@
-//! Introduces two nodes to each other by creating a ticket and sending each node its half.
+//! Introduces two nodes by sending each one the other's addresses and a shared ticket.
 //!
-//! A ticket authorizes two online members to exchange connectivity checks. It has a separate key
-//! for each direction, so a node's own checks cannot be reflected back to it. Each half includes a
-//! start delay that makes both nodes begin hole punching at the same time.
+//! A *ticket* authorizes two online members to exchange connectivity checks. It has a separate key
+//! for each direction, which prevents a node's checks from being reflected back to it. Each node is
+//! also given a start delay so that both begin hole punching at the same time.
 //!
-//! The node that asks for the connection is the *requester*, and the other is the *target*. A
-//! target that is known to be publicly reachable stays passive and only responds to checks. It does
-//! not need to create a NAT mapping, and staying silent reveals whether unsolicited packets reach
-//! it. A publicly reachable requester normally still sends checks, which saves half a round trip.
-//! It only stays passive if the target is active and its own checks might come from a port that the
-//! server has not observed.
+//! The node that initiates the connection is the *requester*, and the other is the *target*. Each
+//! is either *active* (sends checks right away) or *passive* (waits for the peer's checks).
+//!
+//! A target that is known to be publicly reachable is passive. It does not need to open a NAT
+//! mapping, and any check it receives confirms that it accepts unsolicited traffic.
+//!
+//! The requester is normally active even if it is publicly reachable, which saves half a round
+//! trip. The exception is a reachable requester that might send from a port the server has not
+//! observed. In that case, the requester lets an active target send first.
 
 use std::time::{Duration, Instant};
 
@@ -23,8 +26,8 @@ use crate::candidates::window;
 use crate::state::{Presence, Ticket, Timer};
 use crate::{Broker, millis};
 
-/// The longest a node waits before sending its first connectivity check. Waiting any longer would
-/// waste more time than having that check dropped.
+/// The maximum delay before a node sends its first connectivity check. Beyond this, waiting costs
+/// more time than losing the first check would.
 const MAX_START_DELAY: Duration = Duration::from_secs(1);
 
 /// The reason for an introduction.
@@ -38,7 +41,7 @@ pub(crate) enum Cause {
 }
 
 impl Broker {
-    /// Creates a ticket and sends each node its half.
+    /// Creates a ticket and sends an introduction to both nodes.
     pub(crate) fn introduce(
         &mut self,
         now: Instant,
@@ -55,7 +58,7 @@ impl Broker {
 
         let effective = cluster.config.effective;
         let expires_in_ms = u32::try_from(millis(self.limits.ticket_lifetime)).unwrap_or(u32::MAX);
-        let build_half =
+        let build_introduction =
             |own: &Presence, peer: &Presence, send_key, recv_key, requests, active| Introduction {
                 requests,
                 ticket,
@@ -87,8 +90,9 @@ impl Broker {
         let to_target = direction_key(&secret, &ticket, &requester.node, &target.node);
         let to_requester = direction_key(&secret, &ticket, &target.node, &requester.node);
         let for_requester =
-            build_half(requester, target, to_target, to_requester, requests, requester_active);
-        let for_target = build_half(target, requester, to_requester, to_target, Vec::new(), target_active);
+            build_introduction(requester, target, to_target, to_requester, requests, requester_active);
+        let for_target =
+            build_introduction(target, requester, to_requester, to_target, Vec::new(), target_active);
 
         let event = Event::Introduced {
             cluster: requester.cluster.clone(),

@@ -1,15 +1,15 @@
-//! The peer introducer, which lets a publicly reachable node introduce its peers to each other
-//! while no server is reachable.
+//! Lets a publicly reachable node act as an *introducer*, which helps its peers connect to each
+//! other during a server outage.
 //!
-//! A *guest* is a peer that has connected to the introducer, proving ownership of its key, and
-//! presented a valid membership certificate. The introducer wraps a [`Broker`] in which each guest
-//! is a member. The broker tracks sessions, names and pending requests, and limits the number of
-//! tickets.
+//! A peer that uses the introducer is called a *guest*. To become one, it must prove ownership of
+//! its key and present a valid membership certificate. The introducer wraps a [`Broker`] in which
+//! each guest is a member. The broker tracks sessions, names and pending requests, and limits the
+//! number of concurrent connection attempts.
 //!
-//! Guests do not trust the introducer (see [`meetpoint_proto::meet`]), so it cannot dictate where
-//! they send packets. It only tells two guests about each other and forwards each guest's signed
-//! half of the ticket to the other. It does not verify the signatures, since only the guests rely
-//! on them.
+//! Guests do not trust the introducer to tell them where to send packets (see
+//! [`meetpoint_proto::meet`]). Instead, each guest signs its own connection details, and the
+//! introducer forwards them to the other guest. The receiving guest verifies the signature; the
+//! introducer does not.
 //!
 //! The node's agent (`meetpoint-agent`) decides whether the node may act as an introducer.
 
@@ -359,7 +359,7 @@ impl Introducer {
                 }
                 // Guests have no registry, so nobody knows the names of absent nodes.
                 Output::Search { conn, request, .. } => {
-                    self.broker.absent(conn, request, Refusal::new(Code::PeerOffline));
+                    self.broker.reject_absent_peer(conn, request, Refusal::new(Code::PeerOffline));
                 }
                 Output::Event(Event::Introduced { ticket, from, to, .. }) => {
                     self.counters.introductions += 1;

@@ -1,11 +1,11 @@
-//! Applies the admission table, which decides whether a node may be in a cluster based on the
-//! node's address and network type.
+//! Applies the admission rules, which use a node's address and network type to decide whether it is
+//! allowed in a cluster.
 //!
-//! The table is evaluated when a node joins, when the cluster's effective network changes, and when
-//! the node's observed address changes. A joining node that does not qualify is rejected
-//! immediately. An existing member is instead put on *probation*, a grace period during which it
-//! stays connected and keeps its paths and requests. If it still does not qualify when probation
-//! ends, it is rejected with the error code of the matching row.
+//! The rules form a decision table, which is evaluated when a node joins, when the cluster's
+//! effective network changes, and when the node's observed address changes. A joining node that
+//! does not qualify is rejected immediately. An existing member is instead put on *probation*, a
+//! grace period during which it stays connected and keeps its paths and requests. If it still does
+//! not qualify when probation ends, it is rejected with the error code of the matching row.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -43,13 +43,13 @@ impl From<&Presence> for Claims {
 
 /// The result of evaluating the admission table.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Ruling {
+pub(crate) struct AdmissionResult {
     pub(crate) verdict: Admission,
     /// The name of the row that matched.
     pub(crate) row: &'static str,
 }
 
-impl Ruling {
+impl AdmissionResult {
     /// Evaluates the admission table for a node that the server observes at `observed_ip`.
     pub(crate) fn new(cluster: &ClusterConfig, observed_ip: IpAddr, claims: &Claims) -> Self {
         let claimed_ip = claims.node_addr.map(|addr| addr.ip());
@@ -87,44 +87,44 @@ impl Ruling {
 /// When a member's probation period starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProbationStart {
-    /// Probation restarts because the cluster has changed.
+    /// The probation period starts over. Used when the cluster's configuration has changed.
     Now,
-    /// A member that is already on probation keeps its deadline, so it cannot gain time by changing
-    /// its address.
+    /// A member that is already on probation keeps its existing deadline, so it cannot extend the
+    /// period by changing its address.
     FirstFailure,
 }
 
 impl Broker {
-    /// Re-evaluates a member after the cluster's effective network has changed. Previously observed
+    /// Reevaluates a member after the cluster's effective network has changed. Previously observed
     /// addresses are discarded.
-    pub(crate) fn cluster_changed(&mut self, now: Instant, conn: ConnId) {
+    pub(crate) fn handle_network_type_change(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.observed.clear();
         presence.discovery = None;
 
         self.send_cluster(conn);
-        if let Some(ruling) = self.ruling(conn) {
-            self.judge_member(now, conn, &ruling, ProbationStart::Now);
+        if let Some(result) = self.evaluate_admission(conn) {
+            self.apply_with_probation(now, conn, &result, ProbationStart::Now);
         }
     }
 
-    /// Notifies a member of the cluster's effective network. If the member may use STUN, this first
-    /// requests a credential, and [`Self::credential`] sends the message.
+    /// Notifies a member of the cluster's effective network. If the member needs a STUN credential,
+    /// the notification is deferred until [`Self::handle_stun_credential`] receives one.
     pub(crate) fn send_cluster(&mut self, conn: ConnId) {
-        let Some(ruling) = self.ruling(conn) else { return };
+        let Some(result) = self.evaluate_admission(conn) else { return };
         let Some(effective) = self.effective_of(conn) else { return };
 
-        let may_stay = !matches!(ruling.verdict, Admission::Reject(_));
-        if effective == EffectiveNetwork::Public && may_stay {
+        let is_admissible = !matches!(result.verdict, Admission::Reject(_));
+        if effective == EffectiveNetwork::Public && is_admissible {
             self.request_stun_credential(conn);
         } else {
             self.send(conn, ServerMessage::Cluster { effective, stun: None });
         }
     }
 
-    /// Re-evaluates a member after the cluster's `admit_relayed` setting has changed. This only
+    /// Reevaluates a member after the cluster's `admit_relayed` setting has changed. This only
     /// affects members that are relayed or on probation.
-    pub(crate) fn relaying_changed(&mut self, now: Instant, conn: ConnId) {
+    pub(crate) fn handle_admit_relayed_change(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
         let is_relayed = presence.class.is_some_and(|found| found.relayed);
         // A node that must prove its reachability is never admitted as a relayed node.
@@ -134,25 +134,32 @@ impl Broker {
         }
 
         presence.discovery = None;
-        if let Some(ruling) = self.ruling(conn) {
-            self.judge_member(now, conn, &ruling, ProbationStart::Now);
+        if let Some(result) = self.evaluate_admission(conn) {
+            self.apply_with_probation(now, conn, &result, ProbationStart::Now);
         }
     }
 
-    /// Re-evaluates a member after its observed or port-mapped address has changed.
-    pub(crate) fn mapping_changed(&mut self, now: Instant, conn: ConnId) {
-        if let Some(ruling) = self.ruling(conn) {
-            self.judge_member(now, conn, &ruling, ProbationStart::FirstFailure);
+    /// Reevaluates a member after its observed or port-mapped address has changed.
+    pub(crate) fn handle_mapping_change(&mut self, now: Instant, conn: ConnId) {
+        if let Some(result) = self.evaluate_admission(conn) {
+            self.apply_with_probation(now, conn, &result, ProbationStart::FirstFailure);
         }
     }
 
-    /// Applies a ruling to an existing member, which is put on probation instead of being rejected.
-    fn judge_member(&mut self, now: Instant, conn: ConnId, ruling: &Ruling, start: ProbationStart) {
-        match ruling.verdict {
+    /// Applies an admission result to an existing member. A member that fails the rules is put on
+    /// probation instead of being rejected.
+    fn apply_with_probation(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        result: &AdmissionResult,
+        start: ProbationStart,
+    ) {
+        match result.verdict {
             Admission::Reject(code) => {
                 self.stop_discovery(conn);
                 self.begin_probation(now, conn, start);
-                self.report_probation(conn, (code, ruling.row));
+                self.report_probation(conn, (code, result.row));
             }
             Admission::Discover(discovery) => {
                 let is_new_discovery =
@@ -160,17 +167,17 @@ impl Broker {
                 if is_new_discovery && start == ProbationStart::Now {
                     self.begin_probation(now, conn, start);
                 }
-                self.apply_ruling(now, conn, ruling);
+                self.apply_admission_result(now, conn, result);
             }
-            Admission::Admit { .. } => self.apply_ruling(now, conn, ruling),
+            Admission::Admit { .. } => self.apply_admission_result(now, conn, result),
         }
 
-        self.report_reachability(conn, ruling.row);
+        self.report_reachability(conn, result.row);
     }
 
-    /// Sends a member's classification again if its reachability has changed but its class has not.
-    /// This is skipped while a dial-back is in progress, since the member is reclassified when it
-    /// completes.
+    /// Resends a member's classification if its reachability has changed. Does nothing while a
+    /// dial-back (reachability test) is in progress, since the member will be reclassified
+    /// afterward.
     fn report_reachability(&mut self, conn: ConnId, row: &'static str) {
         let Some(presence) = self.presence(conn) else { return };
         let Some(found) = presence.class else { return };
@@ -181,31 +188,31 @@ impl Broker {
         }
     }
 
-    /// Applies a ruling immediately. Use `judge_member` for rulings that may put a member on
-    /// probation.
-    pub(crate) fn apply_ruling(&mut self, now: Instant, conn: ConnId, ruling: &Ruling) {
-        match ruling.verdict {
+    /// Applies an admission result immediately, with no grace period. See also
+    /// `apply_with_probation`.
+    pub(crate) fn apply_admission_result(&mut self, now: Instant, conn: ConnId, result: &AdmissionResult) {
+        match result.verdict {
             Admission::Admit { class, evidence } => {
                 self.stop_discovery(conn);
-                self.passed(conn);
-                self.settle(conn, Found::new(class, evidence), ruling.row);
+                self.end_probation(conn);
+                self.settle(conn, Found::new(class, evidence), result.row);
                 self.review_witness(now, conn);
             }
-            Admission::Discover(discovery) => self.discover(now, conn, discovery, ruling.row),
+            Admission::Discover(discovery) => self.discover(now, conn, discovery, result.row),
             Admission::Reject(code) => self.refuse(now, conn, Refusal::new(code)),
         }
     }
 
     /// Evaluates the admission table for the current state of a member.
-    fn ruling(&self, conn: ConnId) -> Option<Ruling> {
+    fn evaluate_admission(&self, conn: ConnId) -> Option<AdmissionResult> {
         let state = self.conns.get(&conn)?;
         let presence = self.presence(conn)?;
         let cluster = self.clusters.get(&presence.cluster)?;
         let observed_ip = observed_ip_of(presence, state.source.ip());
 
         let mut claims = Claims::from(presence);
-        // Ignore a private `--node-addr` that matches the control connection's source address.
-        // Otherwise, it would be treated as conflicting with the public address of the node's NAT.
+        // Ignore a private `--node-addr` that matches the control connection's source address, or
+        // it would appear to conflict with the public address of the node's NAT.
         if let Some(node_addr) = claims.node_addr
             && node_addr.ip() == state.source.ip()
             && addr::classify(node_addr.ip()) == AddressClass::Private
@@ -213,29 +220,30 @@ impl Broker {
             claims.node_addr = None;
         }
 
-        Some(Ruling::new(&cluster.config, observed_ip, &claims))
+        Some(AdmissionResult::new(&cluster.config, observed_ip, &claims))
     }
 
-    /// Predicts for each online member whether it would be rejected if the cluster changed to the
-    /// given effective network.
+    /// Predicts which online members would be rejected if the cluster changed to the given
+    /// effective network.
     #[must_use]
     pub fn forecast(&self, cluster: &ClusterName, effective: EffectiveNetwork) -> Vec<Forecast> {
         let Some(cluster) = self.clusters.get(cluster) else { return Vec::new() };
         let config = ClusterConfig { effective, ..cluster.config.clone() };
 
-        let judge = |conn: &ConnId| {
+        let predict = |conn: &ConnId| {
             let presence = self.presence(*conn)?;
             // The change would discard all observed addresses, so use the connection's source
             // address.
             let observed_ip = self.conns.get(conn)?.source.ip();
-            let rejection = match Ruling::new(&config, observed_ip, &Claims::from(presence)).verdict {
+            let rejection = match AdmissionResult::new(&config, observed_ip, &Claims::from(presence)).verdict
+            {
                 Admission::Reject(code) => Some(code),
                 Admission::Admit { .. } | Admission::Discover(_) => None,
             };
             Some(Forecast { name: presence.name.clone(), rejection })
         };
 
-        cluster.members.values().filter_map(judge).collect()
+        cluster.members.values().filter_map(predict).collect()
     }
 
     /// Returns the effective network of a member's cluster.
@@ -272,12 +280,12 @@ impl Broker {
     }
 
     /// Puts a member on probation until it proves that it is reachable.
-    pub(crate) fn must_prove(&mut self, now: Instant, conn: ConnId) {
+    pub(crate) fn require_reachability_proof(&mut self, now: Instant, conn: ConnId) {
         self.begin_probation(now, conn, ProbationStart::FirstFailure);
     }
 
     /// Takes a member off probation once it satisfies the admission rules.
-    pub(crate) fn passed(&mut self, conn: ConnId) {
+    pub(crate) fn end_probation(&mut self, conn: ConnId) {
         if let Some(presence) = self.presence_mut(conn) {
             presence.probation = None;
             self.timers.set(Timer::Probation(conn), None);
@@ -286,18 +294,18 @@ impl Broker {
 
     /// Accepts or rejects a member when its probation period ends.
     pub(crate) fn probation_timeout(&mut self, now: Instant, conn: ConnId) {
-        let Some(ruling) = self.ruling(conn) else { return };
+        let Some(result) = self.evaluate_admission(conn) else { return };
 
-        match ruling.verdict {
+        match result.verdict {
             Admission::Reject(code) => self.refuse(now, conn, Refusal::new(code)),
             Admission::Discover(discovery) => match self.discovered(conn, discovery) {
                 (row, Ok(found)) => {
-                    self.passed(conn);
+                    self.end_probation(conn);
                     self.settle(conn, found, row);
                 }
                 (_, Err(code)) => self.refuse(now, conn, Refusal::new(code)),
             },
-            Admission::Admit { .. } => self.apply_ruling(now, conn, &ruling),
+            Admission::Admit { .. } => self.apply_admission_result(now, conn, &result),
         }
     }
 
@@ -309,7 +317,12 @@ impl Broker {
 
     /// Handles a newly issued STUN credential by sending it to the member, along with the
     /// notification that the cluster is effectively PUBLIC.
-    pub(crate) fn credential(&mut self, now: Instant, conn: ConnId, credential: Option<StunCredential>) {
+    pub(crate) fn handle_stun_credential(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        credential: Option<StunCredential>,
+    ) {
         if self.effective_of(conn) != Some(EffectiveNetwork::Public) {
             // The cluster has changed back in the meantime, and the member has been notified.
             return;
@@ -325,8 +338,8 @@ impl Broker {
 
 /// Returns the IP address at which the server observes a member.
 ///
-/// This is the address observed via STUN in the same address family as the control connection. If
-/// there is none yet, it is the source address of that connection.
+/// Prefers a STUN-observed address in the same address family as the control connection, and falls
+/// back to the connection's source address.
 fn observed_ip_of(presence: &Presence, source: IpAddr) -> IpAddr {
     let same_family = |addr: &SocketAddr| addr.is_ipv4() == source.is_ipv4();
     presence.mappings().find(same_family).map_or(source, |addr| addr.ip())

@@ -1,11 +1,11 @@
 //! Grants, renews, releases and expires leases.
 //!
-//! A lease is a named, expiring lock that at most one node can hold at a time. It belongs to the
-//! node, not to a connection, so it survives a disconnect.
+//! A lease is a named, expiring lock that at most one node can hold at a time. Leases are tied to
+//! nodes rather than connections, so they survive a disconnect.
 //!
-//! The registry records which node holds a lease, and the broker tracks when it expires. If the
-//! holder does not renew the lease within its TTL, the broker asks the registry to release it. The
-//! lease is only granted to the next node after the registry has confirmed that it is free.
+//! The registry records each lease's holder, and the broker tracks its expiry. If a lease is not
+//! renewed within its TTL, the broker asks the registry to release it and waits for confirmation
+//! before granting it to the next node.
 //!
 //! Expiry does not depend on the wall clock. On startup, the server resets every lease in the
 //! registry to its full TTL. As a result, a lease may last longer than its holder expects, but
@@ -282,7 +282,7 @@ fn decide(
 ) -> Result<LeaseAct, Refusal> {
     let refused = |detail| Refusal::new(Code::BadMessage).detail(detail);
     if more.len() >= MAX_DECISIONS_AT_ONCE || forget.len() > MAX_FORGOTTEN {
-        return Err(refused("too many decisions in one request"));
+        return Err(refused("too many decisions (write-once values) in one request"));
     }
     let mut wanted = vec![(name.clone(), value)];
     for (name, value) in more {

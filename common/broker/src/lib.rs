@@ -8,33 +8,34 @@
 //! * A **connection** goes through the phases `Greeting`, `Challenged`, `Admitting` and `Member`,
 //!   and is closed if the handshake takes too long. Each join makes one request to the registry
 //!   ([`Output::Admit`]), and the node is sent `welcome` only after the join has been stored.
-//! * A **session** (called a presence in the code) is the period that a node spends on one
-//!   connection. If the node reconnects, the new connection replaces the old one. A second process
-//!   with the same key is only admitted if the first one no longer responds.
+//! * A **session** (called a presence in the code) lasts for as long as an admitted node stays on
+//!   the same connection. If the node reconnects, the new connection replaces the old one. A second
+//!   process with the same key is rejected as long as the first is still responding.
 //! * With replicated servers, a node may be connected through a follower. If the leader changes,
 //!   the new leader's broker can **resume** the session, so the node does not have to rejoin.
-//! * A public address must be **observed** before it is shared with peers: the STUN server must
-//!   have authenticated a Binding request from that address for the same session. Self-reported
-//!   addresses are only accepted if they belong to the node's local network. They are shared only
-//!   with peers on the same network or within an effectively PRIVATE cluster.
+//! * A public address is only shared with peers after it has been **observed**, meaning that the
+//!   STUN server has received an authenticated Binding request from that address during the current
+//!   session. A node can also report its own local addresses. These are shared with peers on the
+//!   same network, or with all peers if the cluster is effectively PRIVATE.
 //! * A node without a control connection counts as online for as long as it sends
-//!   **announcements**. It is not a member of the broker and is never introduced.
-//! * A member that no longer satisfies the admission rules, because its cluster or its network has
-//!   changed, is put on **probation**. It stays connected and has one minute to satisfy them again.
+//!   **announcements**. It has no session and is never introduced to peers.
+//! * A change to the cluster or to a member's network can cause the member to fail the admission
+//!   rules. The member is then put on **probation**: it stays connected and has one minute to pass
+//!   the rules again.
 //! * A **lease** is a named, expiring lock that at most one node in a cluster can hold. The
 //!   registry records the holder, and the broker tracks the expiry.
-//! * A **permit** specifies which actions two nodes may perform on each other. If access rules
-//!   prevent a member from reaching a node, that node appears not to exist.
-//! * A **ticket** is the only way to make two nodes send packets to each other. It is issued once,
-//!   for two online members, and has a limited lifetime.
+//! * A **permit** specifies which actions two nodes may perform on each other. Nodes that a member
+//!   is not allowed to reach are hidden from it.
+//! * A **ticket** authorizes one connection attempt between two online members and expires after a
+//!   short time. Without a ticket, nodes do not send packets to each other.
 //!
 //! # Scope
 //!
 //! The broker has no sockets or storage and takes the current time as an argument. Rate limiting by
 //! address is left to the I/O layer, which knows about proxies.
 //!
-//! The broker is a separate crate because publicly reachable nodes use it too, to introduce their
-//! peers while no server is reachable (see [`Introducer`]).
+//! The broker is a separate crate because nodes use it too: during a server outage, a publicly
+//! reachable node can introduce its peers to each other (see [`Introducer`]).
 
 mod absence;
 mod access;
@@ -205,7 +206,7 @@ impl Broker {
             }
             Input::Admitted { conn, not_after_unix_s, credential, resume_token, given_name } => {
                 self.assign_name(conn, given_name);
-                self.admitted(now, conn, not_after_unix_s, credential, resume_token);
+                self.complete_join(now, conn, not_after_unix_s, credential, resume_token);
             }
             Input::Refused { conn, code, detail } => self.handle_registry_rejection(now, conn, code, detail),
             Input::Held { conn, wait } => {
@@ -213,13 +214,15 @@ impl Broker {
             }
             Input::Absent { conn, request, registered, refusal } => {
                 if !registered.is_some_and(|node| self.await_return(now, conn, request, Some(node))) {
-                    self.absent(conn, request, refusal);
+                    self.reject_absent_peer(conn, request, refusal);
                 }
             }
-            Input::Credential { conn, credential } => self.credential(now, conn, credential),
-            Input::Observed { presence, source } => self.observed(now, presence, addr::unmap(source)),
+            Input::Credential { conn, credential } => self.handle_stun_credential(now, conn, credential),
+            Input::Observed { presence, source } => {
+                self.handle_observation(now, presence, addr::unmap(source))
+            }
             Input::ObservedBySeed { cluster, presence, source } => {
-                self.observed_by_seed(now, &cluster, presence, addr::unmap(source));
+                self.handle_seed_observation(now, &cluster, presence, addr::unmap(source));
             }
             Input::Seeds { cluster, seeds } => self.set_seeds(now, &cluster, *seeds),
             Input::Allocated { presence, relayed } => self.allocated(now, presence, relayed),
@@ -234,18 +237,18 @@ impl Broker {
             Input::Servers(servers) => self.set_servers(now, servers),
             Input::ServerRelayStates(states) => self.set_server_relay_states(now, states),
             Input::ServerNumbers { own, others } => self.round_trips.number_servers(own, others),
-            Input::Moved(site) => self.moved(now, site),
+            Input::Moved(site) => self.handle_server_address_change(now, site),
             Input::Cluster(config) => self.set_cluster(now, config),
             Input::ClusterGone { cluster } => self.remove_cluster(now, &cluster),
             Input::Renewed { conn, not_after_unix_s, credential } => {
-                self.renewed(now, conn, not_after_unix_s, credential);
+                self.complete_renewal(now, conn, not_after_unix_s, credential);
             }
             Input::NotRenewed { conn, code } => self.handle_renewal_failure(now, conn, code),
             Input::Revoke { cluster, node, until_unix_s } => self.revoke(now, &cluster, node, until_unix_s),
-            Input::ForeignRevocation { cluster, text } => self.foreign_revocation(now, &cluster, text),
-            Input::Restore { cluster, node } => self.restore(&cluster, &node),
+            Input::ForeignRevocation { cluster, text } => self.handle_home_revocation(now, &cluster, text),
+            Input::Restore { cluster, node } => self.lift_revocation(&cluster, &node),
             Input::EndPresence { cluster, node } => self.end_presence(now, &cluster, &node),
-            Input::Renamed { cluster, node } => self.renamed(now, &cluster, &node),
+            Input::Renamed { cluster, node } => self.handle_rename(now, &cluster, &node),
             Input::Announced(told) => self.announced(now, *told),
             Input::Departed { cluster, node, stamp } => self.departed(now, &cluster, &node, stamp),
             Input::Lease { cluster, name, holder } => self.lease_told(now, cluster, name, holder),

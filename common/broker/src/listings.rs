@@ -1,9 +1,11 @@
 //! Per-member views of the peer directory, for clusters that have access rules.
 //!
-//! A member's view is called its *listing*. It is drawn from two sets: the nodes in the directory,
-//! and the nodes that have the same owner as the member. A node is listed only if the rules allow
-//! the member to reach it even when the two are not in the same room. Both sets are bounded in
-//! size, so a change never requires evaluating every pair of nodes.
+//! A member's view is called its *listing*. The candidates for a listing are the nodes in the
+//! directory and the nodes with the same owner as the member. Both sets are bounded, so a change
+//! never requires evaluating every pair of nodes.
+//!
+//! A candidate is listed if the rules allow the member to reach it. Access that depends on sharing
+//! a room does not count.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 //!
 //! If a member is connected through another server, that server handles its pings and Binding
 //! requests after the first pong. From then on, an idle member puts no load on the broker. If that
-//! server fails, its link to the broker closes, which ends the session of every member connected
-//! through it.
+//! server fails, its link to the broker closes, and the broker ends the sessions of all members
+//! that were connected through it.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -1,8 +1,8 @@
 //! Handles the renewal and expiry of membership certificates, and the removal of nodes.
 //!
 //! A session only lasts as long as the node's certificate, so nodes renew their certificates while
-//! they are online. A removed node may still hold a valid certificate, which is why the broker
-//! sends a signed revocation to its peers.
+//! they are online. Removing a node does not invalidate its certificate, so the broker also sends
+//! the node's peers a signed revocation.
 
 use std::time::{Duration, Instant};
 
@@ -42,7 +42,7 @@ impl Broker {
 
     /// Issues a new certificate and sends it to the member once the registry has approved the
     /// renewal.
-    pub(crate) fn renewed(
+    pub(crate) fn complete_renewal(
         &mut self,
         now: Instant,
         conn: ConnId,
@@ -51,9 +51,9 @@ impl Broker {
     ) {
         let now_unix_s = self.unix_ms(now) / 1000;
         if not_after_unix_s <= now_unix_s {
-            // The renewal has already expired. Either the clock jumped while the request was in
-            // flight, in which case a new request has already been sent, or the node's pass has
-            // expired and the session must be closed.
+            // The new expiry time is already in the past, which has two possible causes. If the
+            // clock jumped while the request was in flight, another request has already been sent.
+            // If the node's pass has expired, the session must be closed.
             if self.pass_end(conn).is_some() {
                 self.membership_due(now, conn);
             }
@@ -90,7 +90,7 @@ impl Broker {
         }
     }
 
-    /// Handles the registry's failure to renew a certificate.
+    /// Handles a failed certificate renewal.
     pub(crate) fn handle_renewal_failure(&mut self, now: Instant, conn: ConnId, code: Code) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.renewing = false;
@@ -124,7 +124,7 @@ impl Broker {
     }
 
     /// Records a revocation that a foreign server has received from the home server.
-    pub(crate) fn foreign_revocation(&mut self, now: Instant, name: &ClusterName, text: RevocationText) {
+    pub(crate) fn handle_home_revocation(&mut self, now: Instant, name: &ClusterName, text: RevocationText) {
         let Some(cluster) = self.clusters.get(name).filter(|cluster| cluster.config.home.is_some()) else {
             return;
         };
@@ -147,7 +147,7 @@ impl Broker {
         text: Option<RevocationText>,
     ) {
         // Replace any earlier revocation of the same node.
-        self.restore(name, &node);
+        self.lift_revocation(name, &node);
         let Some(cluster) = self.clusters.get_mut(name) else { return };
         if cluster.revoked.len() >= self.limits.revocations {
             cluster.forget_first_revocation();
@@ -189,9 +189,9 @@ impl Broker {
 
     /// Allows a removed node to join again.
     ///
-    /// Members that have already received the revocation keep rejecting the node's older
-    /// certificates until they rejoin.
-    pub(crate) fn restore(&mut self, cluster: &ClusterName, node: &NodeId) {
+    /// Peers that have already received the revocation keep it until their own next join, so they
+    /// continue to reject the node's old certificates.
+    pub(crate) fn lift_revocation(&mut self, cluster: &ClusterName, node: &NodeId) {
         let Some(cluster) = self.clusters.get_mut(cluster) else { return };
         if let Some(until_s) = cluster.revoked.remove(node) {
             cluster.revocations.remove(&(until_s, *node));
@@ -200,7 +200,7 @@ impl Broker {
 
     /// Makes a renamed member rejoin, so that it receives a certificate with its new name. Its
     /// paths to peers are not affected.
-    pub(crate) fn renamed(&mut self, now: Instant, cluster: &ClusterName, node: &NodeId) {
+    pub(crate) fn handle_rename(&mut self, now: Instant, cluster: &ClusterName, node: &NodeId) {
         if let Some(&conn) = self.clusters.get(cluster).and_then(|cluster| cluster.members.get(node)) {
             self.close(now, conn, Refusal::new(Code::Renamed));
         }

@@ -1,10 +1,9 @@
 //! Tracks each member's observed addresses, which are the source addresses of its authenticated
 //! STUN requests.
 //!
-//! An observation can come from any of this server's STUN addresses or from a linked seed. The
-//! broker keeps one address per address family and generally does not let a less reliable kind of
-//! [`Observation`] replace a more reliable one. When the address changes, the member is
-//! reclassified.
+//! Addresses are observed by this server's STUN listeners and by linked seeds (`meetpoint seed`
+//! processes connected to this server). The broker keeps one address per address family and prefers
+//! the most reliable kind of [`Observation`]. When the address changes, the member is reclassified.
 //!
 //! A server cannot observe the public address of a node that is behind the same NAT. In that case,
 //! the broker combines the server's own public IP address with the node's source port, because most
@@ -28,8 +27,8 @@ impl Broker {
         self.udp_proxy
     }
 
-    /// Handles a session's Binding request from `source` after this server has authenticated it.
-    pub(crate) fn observed(&mut self, now: Instant, presence: PresenceId, source: SocketAddr) {
+    /// Handles an authenticated Binding request that this server received from `source`.
+    pub(crate) fn handle_observation(&mut self, now: Instant, presence: PresenceId, source: SocketAddr) {
         let Some(&conn) = self.presences.get(&presence) else { return };
         let mappings = |broker: &Self| broker.presence(conn).map(|member| member.observed.clone());
         let before = mappings(self);
@@ -52,7 +51,7 @@ impl Broker {
     /// Handles a Binding request that a linked seed has authenticated.
     ///
     /// A seed is only trusted to report public addresses, and only for members of its own cluster.
-    pub(crate) fn observed_by_seed(
+    pub(crate) fn handle_seed_observation(
         &mut self,
         now: Instant,
         cluster: &ClusterName,
@@ -107,8 +106,8 @@ impl Broker {
         }
     }
 
-    /// Records `source` as a member's observed address, unless a stronger observation exists for
-    /// that address family.
+    /// Records `source` as a member's observed address. Does nothing if the member already has a
+    /// more reliable observation in that address family.
     fn record_observation(&mut self, now: Instant, conn: ConnId, source: SocketAddr, strength: Observation) {
         // The node may still be using a credential from when the cluster was effectively public.
         if self.effective_of(conn) != Some(EffectiveNetwork::Public) {
@@ -120,9 +119,9 @@ impl Broker {
         let previous_addr = presence.mappings().find(|known| known.is_ipv4() == source.is_ipv4());
         let previous_strength = previous_addr.map(|_| presence.observations[family]);
 
-        // A seed may update the port even if the existing observation is stronger. Otherwise, a
-        // node that can now only reach a seed would become unreachable once its NAT assigns a new
-        // port.
+        // A seed may update the port even if the existing observation is more reliable. The node
+        // may have lost UDP connectivity to this server, in which case only a seed can detect that
+        // the NAT has assigned a new port.
         let is_port_update =
             strength == Observation::BySeed && previous_addr.is_some_and(|known| known.ip() == source.ip());
         if Some(strength) < previous_strength && !is_port_update {
@@ -142,8 +141,8 @@ impl Broker {
         presence.forget_openness();
         presence.forget_elsewhere();
 
-        // Replacing a weaker observation with a stronger one counts as a first observation. For
-        // this purpose, observations by a seed and by this server are equivalent.
+        // An upgrade to a more reliable kind of observation is treated like a first observation.
+        // Seeds and this server count as equally reliable here.
         let is_first = previous_strength < Some(strength.min(Observation::BySeed));
         if is_first && previous_addr.is_some() {
             // Reset the rate limit, so that a dial-back to the old address does not delay testing
@@ -152,7 +151,7 @@ impl Broker {
         }
 
         self.unmute(conn);
-        self.mapping_changed(now, conn);
+        self.handle_mapping_change(now, conn);
         if is_first {
             self.handle_first_observation(now, conn, source.is_ipv4());
         } else {
@@ -165,8 +164,8 @@ impl Broker {
     }
 }
 
-/// Returns whether `ip` is in the same /24 or /64 as one of the member's local addresses. If so, it
-/// belongs to the member itself or to a router that hairpins its traffic.
+/// Returns whether `ip` is in the same /24 or /64 as one of the member's local addresses. Such an
+/// address belongs to the member itself or to a router that hairpins its traffic.
 fn is_in_member_subnet(presence: &Presence, ip: IpAddr) -> bool {
     let mut own = presence.hosts.iter().map(SocketAddr::ip).chain([presence.local_ip]);
     own.any(|own| match (own, ip) {

@@ -1,4 +1,4 @@
-//! Paces the delivery of permission changes (permits) and room updates to a member.
+//! Paces the delivery of permission changes and room updates to a member.
 //!
 //! A single change can generate thousands of messages for one member. Without pacing, they would
 //! fill the connection's send queue, and the I/O layer would close the connection.

@@ -1,4 +1,4 @@
-//! Handles the renewal and expiry of passes (JWTs that admit a node), and locks users out.
+//! Handles user lockouts and the renewal and expiry of passes (the JWTs that nodes can join with).
 
 use std::time::Instant;
 
@@ -31,7 +31,8 @@ impl Broker {
         let Some(presence) = self.presence_mut(conn) else { return Ok(()) };
         check_length(&pass)?;
         if presence.access.standing.pass.is_none() {
-            return Err(Refusal::new(Code::BadPass).detail("the node did not join with a pass"));
+            return Err(Refusal::new(Code::BadPass)
+                .detail("cannot renew the pass because the node joined without one"));
         }
         let limited = |ms| Refusal::new(Code::RateLimited).retry_after_ms(ms);
         if presence.renewing {

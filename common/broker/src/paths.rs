@@ -1,8 +1,8 @@
 //! Tracks the paths that online members report, for the cluster graph that is shown to operators.
 //!
-//! A member reports its path once per introduction and again when it stops using the path. If the
-//! path changes in between, the server does not find out until the two nodes are introduced again.
-//! A report is discarded when either node's session ends.
+//! A member reports its path to a peer after each introduction, and again when it stops using the
+//! path. Changes in between are not reported, so the graph can be out of date until the next
+//! introduction. A report is discarded when either node's session ends.
 //!
 //! The reports are purely informational.
 

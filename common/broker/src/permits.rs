@@ -1,7 +1,8 @@
-//! Keeps members' permits up to date.
+//! Keeps members up to date on their permissions.
 //!
-//! A permit lists the actions that two nodes may perform on each other. Each member *watches* the
-//! peers it has a path to. When something changes, only the watched pairs are reevaluated.
+//! A *permit* lists the actions that two nodes may perform on each other. The broker tracks
+//! (*watches*) each pair of nodes that has a path, and reevaluates only those pairs when something
+//! changes.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Instant;

@@ -3,9 +3,9 @@
 //! Without this list, an operator could not distinguish a rejected node from one that is powered
 //! off.
 //!
-//! Many rejections happen before the node has proven ownership of its key, so anyone who knows the
-//! ID of an offline node can cause it to be listed here. For that reason, the list is purely
-//! informational.
+//! The list is purely informational because it can be spoofed. Many rejections happen before a node
+//! has proven ownership of its key, so anyone who knows an offline node's ID can add that node to
+//! the list.
 
 use std::net::IpAddr;
 use std::ops::Bound;

@@ -3,9 +3,9 @@
 //! The primary relay is the one that minimizes the sum of the two nodes' round-trip times, and the
 //! second-best relay serves as a standby.
 //!
-//! The broker only selects relays once both nodes have reported that they are relaying to each
-//! other. This keeps a node from learning anything about an unrelated node. Each report includes
-//! the relays currently in use, so the selection survives a leader change.
+//! The broker waits until both nodes have reported a relayed path to each other. Otherwise, a node
+//! could use the selection to learn about a node it has no connection to. Each report includes the
+//! relays currently in use, so the selection survives a leader change.
 
 use std::net::IpAddr;
 use std::time::Instant;

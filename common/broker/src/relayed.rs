@@ -1,9 +1,10 @@
 //! Tracks each member's relayed (TURN) addresses and forwards them to its peers.
 //!
 //! An address is only accepted if it belongs to a relay that the server has advertised to the node.
-//! If the node gets a new address while a connection attempt is in progress, the peer receives it
-//! immediately in a separate `candidates` message. An introduction therefore never has to wait for
-//! an allocation.
+//!
+//! Introductions never wait for a TURN allocation. If a node obtains a relayed address during a
+//! connection attempt, the broker forwards the address to the peer in a separate `candidates`
+//! message.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

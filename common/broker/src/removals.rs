@@ -2,12 +2,13 @@
 //!
 //! The timing depends on the member:
 //!
-//! * Subscribers to the peer directory are notified immediately, as are members that this broker
-//!   has introduced to the removed node.
-//! * Other members that have at least one peer are notified in batches. They may have a path to the
-//!   removed node from before a failover, or one of their peers may introduce them to it later.
-//! * A member that has no peers can only connect to other nodes through a server introduction, so
-//!   it is notified just before its first one.
+//! * Members that receive live directory updates are notified immediately, as are members that this
+//!   broker has introduced to the removed node.
+//! * Other members that have at least one peer are notified in batches. They need to know because
+//!   they may have connected to the removed node before a failover, or may be introduced to it
+//!   later by a peer.
+//! * Members with no peers cannot reach any node without the server's help, so their notification
+//!   is deferred until just before their first introduction.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Merges the health reports that nodes running the cluster layer (`meetpoint-cluster`) send about
-//! each other.
+//! Merges the health reports from nodes that run the cluster layer (`meetpoint-cluster`). Each
+//! report contains one node's view of the others.
 //!
 //! The result is only used for display to the operator. A report is discarded when its sender's
 //! session ends.

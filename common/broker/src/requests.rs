@@ -1,14 +1,14 @@
 //! Handles connect requests, from a node's `connect` message until the two nodes are introduced or
 //! the request fails.
 //!
-//! A request may have to wait. If the requester set `wait`, it waits for an offline peer to join.
-//! It also waits briefly if either node does not have a usable address yet. A waiting request is
-//! retried on every event that could unblock it, such as a join or a new observed or relayed
-//! address.
+//! A request cannot always be completed immediately. If the peer is offline and the `wait` flag is
+//! set, the request is parked until the peer joins. A request is also parked briefly if either node
+//! does not have a usable address yet. Parked requests are retried on every event that could
+//! unblock them, such as a join or a new observed or relayed address.
 //!
-//! If the peer is offline and `wait` is not set, the broker looks the name up in the registry, so
-//! that it can distinguish a typo from an offline node. It skips this lookup in clusters with
-//! access rules, where offline, forbidden and unknown peers must all produce the same error.
+//! If the peer is offline and `wait` is not set, the broker looks up the name in the registry to
+//! distinguish a typo from an offline node. This lookup is skipped in clusters with access rules,
+//! where offline, forbidden and unknown peers must all produce the same error.
 
 use std::time::{Duration, Instant};
 
@@ -28,8 +28,8 @@ const MAX_PEER_LEN: usize = 64;
 /// proxied WebSocket.
 const ALLOCATION_ROUND_TRIPS: u32 = 10;
 
-/// The reason why a request cannot be granted right now.
-enum Obstacle {
+/// The reason a request cannot be completed right now.
+enum ResolveError {
     /// The peer is offline, unknown or hidden from the requester.
     Unavailable,
     /// One of the two nodes has no candidates yet.
@@ -72,13 +72,13 @@ impl Broker {
                 self.remove_request(conn, request);
                 self.introduce(now, conn, target, Cause::Request(request));
             }
-            Err(Obstacle::Unavailable) if wait => self.park(conn, request, &peer),
-            Err(Obstacle::Unavailable) if self.has_rules(conn) => {
-                self.conceal_peer(now, conn, request, &peer);
+            Err(ResolveError::Unavailable) if wait => self.park(conn, request, &peer),
+            Err(ResolveError::Unavailable) if self.has_rules(conn) => {
+                self.reject_without_disclosure(now, conn, request, &peer);
             }
-            Err(Obstacle::Unavailable) => self.search_registry(conn, request, peer),
-            Err(Obstacle::Rejected(code)) => self.fail_request(conn, request, code),
-            Err(Obstacle::NoCandidates) => {
+            Err(ResolveError::Unavailable) => self.search_registry(conn, request, peer),
+            Err(ResolveError::Rejected(code)) => self.fail_request(conn, request, code),
+            Err(ResolveError::NoCandidates) => {
                 if let Some(target) = self.cluster_of(conn).and_then(|cluster| cluster.find(&peer)) {
                     self.wake(now, target);
                 }
@@ -102,39 +102,40 @@ impl Broker {
     }
 
     /// Returns the peer's connection if the two nodes can be introduced now.
-    fn resolve_target(&self, now: Instant, conn: ConnId, peer: &str) -> Result<ConnId, Obstacle> {
-        let requester = self.presence(conn).ok_or(Obstacle::Unavailable)?;
-        let cluster = self.clusters.get(&requester.cluster).ok_or(Obstacle::Unavailable)?;
-        let target_conn = cluster.find(peer).ok_or(Obstacle::Unavailable)?;
+    fn resolve_target(&self, now: Instant, conn: ConnId, peer: &str) -> Result<ConnId, ResolveError> {
+        let requester = self.presence(conn).ok_or(ResolveError::Unavailable)?;
+        let cluster = self.clusters.get(&requester.cluster).ok_or(ResolveError::Unavailable)?;
+        let target_conn = cluster.find(peer).ok_or(ResolveError::Unavailable)?;
         if target_conn == conn {
-            return Err(Obstacle::Rejected(Code::SelfConnect));
+            return Err(ResolveError::Rejected(Code::SelfConnect));
         }
-        let target = self.presence(target_conn).ok_or(Obstacle::Unavailable)?;
+        let target = self.presence(target_conn).ok_or(ResolveError::Unavailable)?;
 
         // Older builds, which send no instance ID, reject an introduction unless the peer's name
         // exactly matches the requested name, including case.
-        let is_other_spelling = is_same_name(peer, target.name.as_str()) && peer != target.name.as_str();
-        if (requester.instance.is_none() && is_other_spelling) || !cluster.may_ask(requester, target) {
-            return Err(Obstacle::Unavailable);
+        let differs_in_case = is_same_name(peer, target.name.as_str()) && peer != target.name.as_str();
+        if (requester.instance.is_none() && differs_in_case) || !cluster.may_ask(requester, target) {
+            return Err(ResolveError::Unavailable);
         }
 
         let has_watches =
             cluster.has_watch_for(requester, target) && cluster.has_watch_for(target, requester);
         if !has_watches || !self.has_ticket_capacity(requester, target) {
-            return Err(Obstacle::Rejected(Code::TooManyIntroductions));
+            return Err(ResolveError::Rejected(Code::TooManyIntroductions));
         }
 
         let effective = cluster.config.effective;
         if !self.has_address_for(now, effective, requester, target)
             || !self.has_address_for(now, effective, target, requester)
         {
-            return Err(Obstacle::NoCandidates);
+            return Err(ResolveError::NoCandidates);
         }
 
         Ok(target_conn)
     }
 
-    /// Sends `wanted` to a member without candidates to tell it that a peer is trying to connect.
+    /// Sends `wanted` to a member that has no candidates yet, indicating that a peer is trying to
+    /// connect.
     ///
     /// The member then creates an allocation over TCP or TLS immediately, instead of waiting until
     /// it is certain that UDP is blocked.
@@ -174,9 +175,9 @@ impl Broker {
 
     /// Rejects a request without revealing whether the peer is offline or forbidden.
     ///
-    /// If the requester has just moved over from a previous broker, or the peer's connection was
-    /// interrupted, the request first waits for the peer to reconnect.
-    fn conceal_peer(&mut self, now: Instant, conn: ConnId, request: u32, peer: &str) {
+    /// If the requester has just resumed its session after a leader change, or the peer's
+    /// connection was interrupted, the request first waits for the peer to reconnect.
+    fn reject_without_disclosure(&mut self, now: Instant, conn: ConnId, request: u32, peer: &str) {
         let is_returning = self.presence(conn).is_some_and(|presence| presence.access.is_returning);
         let watched = self.watched_peer(conn, peer);
         let may_wait = is_returning || self.cut_off_until(conn, watched).is_some();
@@ -202,7 +203,7 @@ impl Broker {
     }
 
     /// Rejects a request after the registry lookup has found the peer to be unknown or offline.
-    pub(crate) fn absent(&mut self, conn: ConnId, request: u32, refusal: Refusal) {
+    pub(crate) fn reject_absent_peer(&mut self, conn: ConnId, request: u32, refusal: Refusal) {
         if !self.remove_request(conn, request) {
             return;
         }
@@ -229,13 +230,13 @@ impl Broker {
         let Some(Request { peer, wait }) = pending else { return };
 
         match self.resolve_target(now, conn, peer) {
-            Err(Obstacle::Unavailable) if !wait => {
+            Err(ResolveError::Unavailable) if !wait => {
                 let code = self.unavailable_code(conn, peer);
                 self.fail_request(conn, request, code);
             }
             // The peer may be recovering from an outage. Keep waiting until it either responds or
             // is disconnected by the keepalive timeout.
-            Err(Obstacle::NoCandidates) if self.is_unresponsive(conn, peer) => {
+            Err(ResolveError::NoCandidates) if self.is_unresponsive(conn, peer) => {
                 let timeout = self.candidate_timeout(conn, peer);
                 self.timers.set(Timer::Request(conn, request), Some(now + timeout));
             }
@@ -293,7 +294,7 @@ impl Broker {
     fn fail_request(&mut self, conn: ConnId, request: u32, code: Code) {
         let mut refusal = Refusal::new(code);
         if code == Code::TooManyIntroductions {
-            // All tickets that are active now will have expired by then.
+            // After one ticket lifetime, all currently active tickets will have expired.
             refusal = refusal.retry_after_ms(millis(self.limits.ticket_lifetime));
         }
 
@@ -332,7 +333,7 @@ impl Broker {
     }
 
     /// Retries the requests that were waiting for a member's candidates when the member lost its
-    /// connection. They then wait for the member to reconnect instead.
+    /// connection. From this point on, those requests wait for the member to reconnect.
     pub(crate) fn retry_waiting_for_absent(&mut self, now: Instant, presence: &Presence) {
         for (requester, request) in self.waiting_for(presence) {
             self.timers.set(Timer::Request(requester, request), None);

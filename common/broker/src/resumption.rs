@@ -1,13 +1,13 @@
 //! Resumes sessions on a new broker after a leader change.
 //!
 //! A node that is connected through a follower can stay connected when the leader goes away. The
-//! follower stores the member's [`PresenceRecord`] and hands it to the new leader's broker. The
-//! record replaces the join handshake, because the node has already proven ownership of its key on
-//! this connection, and the servers trust each other.
+//! follower stores the member's [`PresenceRecord`] and hands it to the new leader's broker. No join
+//! handshake is needed, because the node has already proven ownership of its key on this
+//! connection, and the servers trust each other.
 //!
-//! The broker still checks the registry, since the previous broker may have stopped after the node
-//! was removed but before its connection was closed. Once the session is resumed, the node resends
-//! everything that it normally sends after `welcome`.
+//! The new broker still checks the registry, in case the node was removed and the old leader failed
+//! before it could close the connection. Once the session is resumed, the node resends everything
+//! that it normally sends after `welcome`.
 //!
 //! Resumption never sends the node an error or replaces an existing session. If any check fails,
 //! the connection is simply closed. The node then rejoins through the full handshake.
@@ -22,7 +22,7 @@ use meetpoint_proto::{Certificate, EffectiveNetwork, PresenceId};
 
 use crate::Broker;
 use crate::api::{AdmitRequest, ConnId, Output, StunCredential};
-use crate::judge::{Claims, Ruling};
+use crate::judge::{AdmissionResult, Claims};
 use crate::state::{Phase, Presence, Timer};
 
 impl Broker {
@@ -102,26 +102,27 @@ impl Broker {
     pub(crate) fn resumed(&mut self, now: Instant, conn: ConnId, credential: Option<StunCredential>) {
         let Some(state) = self.conns.get_mut(&conn) else { return };
         let Phase::Resuming(presence) = std::mem::replace(&mut state.phase, Phase::Greeting) else { return };
-        let Some((resumption, ruling)) = self.resumption(now, conn, &presence, credential) else {
+        let Some((resumption, result)) = self.resumption(now, conn, &presence, credential) else {
             return self.abandon(now, conn);
         };
         self.send(conn, ServerMessage::Resumed(Box::new(resumption)));
-        self.enter(now, conn, *presence, &ruling);
+        self.start_session(now, conn, *presence, &result);
         // The node may have gone while no server led.
         self.timers.set(Timer::Handshake(conn), Some(now + self.limits.handshake_timeout));
     }
 
-    /// The message for the node, and the ruling on its network. `None` if anything is against the resumption.
+    /// Returns the message for the node and its admission result, or `None` if the session cannot
+    /// be resumed.
     fn resumption(
         &mut self,
         now: Instant,
         conn: ConnId,
         presence: &Presence,
         credential: Option<StunCredential>,
-    ) -> Option<(Resumption, Ruling)> {
+    ) -> Option<(Resumption, AdmissionResult)> {
         let (source, cluster) = (self.conns.get(&conn)?.source.ip(), self.clusters.get(&presence.cluster)?);
         let (now_unix_ms, until_unix_s) = (self.unix_ms(now), presence.certificate.not_after_unix_s);
-        let ruling = Ruling::new(&cluster.config, source, &Claims::from(presence));
+        let result = AdmissionResult::new(&cluster.config, source, &Claims::from(presence));
         let effective = cluster.config.effective;
         let has_rules = cluster.access.rules.is_some();
         let stun = self.stun_access(conn, cluster, credential);
@@ -132,7 +133,7 @@ impl Broker {
             || cluster.names.holder(&presence.name).is_some()
             || self.is_full()
             || self.sources.members(source) >= self.limits.members_per_source
-            || matches!(ruling.verdict, Admission::Reject(_))
+            || matches!(result.verdict, Admission::Reject(_))
             // The cluster became PUBLIC while the registry was asked.
             || (effective == EffectiveNetwork::Public && stun.is_none());
         let revoked = self.clusters.get_mut(&presence.cluster)?.newest_revocations(now_unix_ms / 1000);
@@ -145,7 +146,7 @@ impl Broker {
             leaderless: false,
             has_rules,
         };
-        (!is_hindered).then_some((resumption, ruling))
+        (!is_hindered).then_some((resumption, result))
     }
 
     /// Takes a message of a member that has not answered its resumption. Anything but that answer was meant for an earlier broker, and

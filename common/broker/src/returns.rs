@@ -1,15 +1,15 @@
 //! Holds connect requests for peers that are expected to reconnect soon.
 //!
 //! After a restart or a leader change, nodes reconnect one by one, and the first to arrive may
-//! request peers that are not back yet. To allow for this, a request for a registered node waits
-//! instead of failing until [`Limits::return_timeout`](crate::Limits::return_timeout) has elapsed
-//! since the broker started. This does not apply if the broker has seen the node leave. Requests
-//! also wait for a node that was disconnected because a seed, server or proxy failed.
+//! request peers that are not back yet. Instead of failing, a request for a registered node waits
+//! until [`Limits::return_timeout`](crate::Limits::return_timeout) has elapsed since the broker
+//! started. There is no wait if the peer has already rejoined and left again.
 //!
-//! When a leader fails, all of its nodes rejoin at once, and the broker gives priority to those
-//! that a request is waiting for. As long as such nodes keep arriving, it holds back the
-//! handshake's `challenge` message for everyone else. It then sends the deferred challenges in
-//! small batches.
+//! Requests also wait for a peer that was disconnected by a seed, server or proxy failure.
+//!
+//! When a leader fails, all of its nodes rejoin at once. The broker prioritizes nodes that are the
+//! target of a pending request. While those nodes are arriving, it delays other handshakes by
+//! holding back their `challenge` messages, which it later sends in small batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! Rooms, which are named groups of nodes that are notified when others enter or leave.
+//! Manages rooms. A room is a named group of nodes, and everyone in it is notified when a node
+//! enters or leaves.
 //!
 //! Rooms are kept only in memory, so a node re-enters its rooms at the start of each session.
 
@@ -198,7 +199,8 @@ impl Broker {
 }
 
 fn forbidden(room: &str) -> Refusal {
-    Refusal::new(Code::AccessDenied).detail(format!("no pass or access rule allows room:{room}"))
+    Refusal::new(Code::AccessDenied)
+        .detail(format!("room:{room} is not allowed by the access rules or the node's pass"))
 }
 
 fn frame(room: &str, update: RoomUpdate) -> Arc<str> {

@@ -1,10 +1,9 @@
 //! Determines which STUN servers and relays are advertised to each member.
 //!
 //! A *site* is a machine that runs STUN servers and, optionally, a relay. In an effectively PUBLIC
-//! cluster, each member is given the addresses of the server it is connected through, this server's
-//! public addresses, and the addresses of all linked seeds (`meetpoint seed` processes that are
-//! connected to the server). When a seed is added or removed, members receive the new list over
-//! their existing control connections.
+//! cluster, each member learns about the server it is connected through, this server's public
+//! addresses, and all linked seeds (`meetpoint seed` processes connected to this server). When a
+//! seed is added or removed, members receive the new list over their existing control connections.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -108,13 +107,13 @@ impl Broker {
         let mut others: Vec<StunAccess> =
             own.chain(seed_sites).chain(unverified).take(MAX_OTHER_SITES).collect();
 
-        // Without a public listener address, a node would send STUN requests to the address of its
-        // control connection. For a node on the internet, that address may belong to a seed rather
-        // than this server, so start with an explicit address instead.
-        let is_outside = addr::is_public(self.conns.get(&conn)?.source.ip());
+        // If no listener has a public address, the node falls back to sending STUN requests to the
+        // host it opened its control connection to. For a node on the internet, that host may be a
+        // seed rather than this server, so list a site with an explicit address first.
+        let is_on_internet = addr::is_public(self.conns.get(&conn)?.source.ip());
         let has_public_listener = connected.servers.iter().any(|server| addr::is_public(server.primary.ip()));
         let may_be_via_seed =
-            is_outside && !has_public_listener && !linked.is_empty() && self.site(conn).is_none();
+            is_on_internet && !has_public_listener && !linked.is_empty() && self.site(conn).is_none();
         let first = if may_be_via_seed { others.remove(0) } else { connected };
 
         Some(StunAccess { others, ..first })
@@ -138,8 +137,7 @@ impl Broker {
         linked.map(|seed| (&seed.site.relay, seed.state)).chain(servers)
     }
 
-    /// Returns the servers that have a public relay, except for the one that the member is
-    /// connected to.
+    /// Returns the servers that have a public relay, excluding the member's own server.
     fn other_servers(&self, conn: ConnId) -> impl Iterator<Item = (&Vec<StunServer>, &RelayAccess)> {
         let connected = relay_key(&self.site(conn).map_or(&self.relay, |site| &site.relay).ips);
 
@@ -167,7 +165,7 @@ impl Broker {
     pub(crate) fn set_server_relay_states(&mut self, now: Instant, mut states: BTreeMap<IpAddr, RelayState>) {
         states.retain(|_, state| *state != RelayState::Open);
 
-        // The relay's most recent report may predate the start of the drain.
+        // The relay's latest report may have been sent before draining started.
         if self.is_draining
             && let Some(key) = relay_key(&self.relay.ips)
         {
@@ -194,8 +192,8 @@ impl Broker {
         }
     }
 
-    /// Sends a member the lists of other servers and closed relays if either has changed since it
-    /// was last sent.
+    /// Sends a member the current lists of other servers and closed relays. Does nothing if the
+    /// member is already up to date.
     ///
     /// Idle members are not updated until their next introduction.
     pub(crate) fn send_relay_list(&mut self, conn: ConnId) {

@@ -1,9 +1,9 @@
 //! Tracks each ticket (the authorization for one connection attempt) until the attempt succeeds or
 //! the ticket expires.
 //!
-//! The broker introduces two nodes without waiting for complete information about them. It may
-//! learn a node's NAT behavior or a new address later. If the ticket is still active at that point
-//! and no direct path has been found, the broker reintroduces the nodes with a new ticket.
+//! The broker introduces nodes as early as possible, so it may only learn a node's NAT behavior or
+//! another address after the attempt has started. If the attempt is still in progress at that
+//! point, the broker reintroduces the nodes with a new ticket.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -20,8 +20,9 @@ use crate::state::{Presence, Ticket, Timer};
 impl Broker {
     /// Handles a member's report of its NAT behavior.
     ///
-    /// Port prediction needs the behavior of both NATs. If a ticket was created before both were
-    /// known and one of them turns out to be symmetric, the nodes are introduced again.
+    /// Port prediction requires knowing the behavior of both NATs. If this report supplies the
+    /// missing information for an active ticket and either NAT is symmetric, the nodes are
+    /// reintroduced.
     pub(crate) fn handle_nat_behavior(&mut self, now: Instant, conn: ConnId, behavior: NatBehavior) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.behavior = Some(behavior);
@@ -119,11 +120,13 @@ impl Broker {
 
     /// Handles one node's report of a ticket's outcome.
     ///
-    /// A direct path completes the ticket for both nodes. After any other outcome the ticket stays
-    /// active, because the other node may still succeed. A ticket with a passive target also stays
-    /// active until the requester reports, because that report may confirm that the target accepts
+    /// A direct path normally completes the ticket for both nodes. After any other outcome, the
+    /// ticket stays active because the other node may still succeed.
+    ///
+    /// If the target is passive (it waits for the requester to send first), only the requester's
+    /// report completes the ticket. The broker needs that report to confirm that the target accepts
     /// unsolicited packets.
-    pub(crate) fn ticket_result(
+    pub(crate) fn handle_ticket_result(
         &mut self,
         now: Instant,
         conn: ConnId,

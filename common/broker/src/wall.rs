@@ -7,8 +7,8 @@
 //! before the jump and nodes that joined after it would then reject each other's certificates.
 //!
 //! To prevent this, the broker issues every member a new certificate, which also carries the new
-//! time. Two kinds of members cannot get the time this way and have to rejoin instead: nodes that
-//! use protocol revision 0, and nodes whose certificate was issued by another server.
+//! time. This does not work for nodes that use protocol revision 0 or that got their certificate
+//! from another server. Those nodes have to rejoin instead.
 
 use std::time::Instant;
 

@@ -1,13 +1,13 @@
 //! Selects the sender of a dial-back, the packet that tests whether a node is publicly reachable.
 //!
 //! A dial-back only proves reachability if it comes from an address that the node has never
-//! contacted. If the server has a second address, the dial-back is sent from there. Otherwise, it
-//! is sent by *witnesses*: the other seeds or, if none of them has a suitable address, publicly
-//! reachable members.
+//! contacted. If the server has a second address, the dial-back is sent from there. Otherwise, the
+//! broker asks other machines, called *witnesses*, to send it. It prefers seeds and falls back to
+//! publicly reachable members if no seed has a suitable address.
 //!
 //! If the node has already contacted a witness, a dial-back from that witness proves nothing and
-//! the node must ignore it. Witnesses are only used for nodes whose protocol revision implements
-//! this rule.
+//! the node must ignore it. Nodes with an older protocol revision do not implement this rule, so
+//! witnesses are not used for them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;

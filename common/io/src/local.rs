@@ -1,4 +1,4 @@
-//! Connections between local processes of the same user, addressed by a file path.
+//! Interprocess connections between processes running as the same user, addressed by file path.
 //!
 //! On Unix, the file is a Unix domain socket with mode 0600. On Windows, it is a private file that
 //! contains a loopback port number and two secrets. Named pipes are not used because they do not

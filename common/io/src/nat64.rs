@@ -1,7 +1,7 @@
 //! IPv4 connectivity for machines on IPv6-only networks with NAT64.
 //!
 //! Addresses are translated at the socket level, much like the client-side translator (CLAT) in
-//! 464XLAT (RFC 6877). To the rest of the code, this looks like one additional NAT. No translation
+//! 464XLAT (RFC 6877). To the rest of the code, NAT64 looks like one additional NAT. No translation
 //! takes place if the machine has a default IPv4 route, for example because it already runs a CLAT.
 
 use std::collections::BTreeMap;

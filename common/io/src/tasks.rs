@@ -1,7 +1,6 @@
 //! Supervision and shutdown of a server's tasks.
 //!
-//! Shutdown has two stages. The tasks are first asked to stop, and any that remain are then
-//! aborted.
+//! Shutdown first signals all tasks to stop and then aborts any that are still running.
 
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! Access control within a cluster.
 //!
-//! The server attests the [`Attributes`] of each node and evaluates the operator's [`Rules`] to
-//! produce a [`Permit`], which lists the actions that two nodes may perform on each other.
+//! The server vouches for each node's [`Attributes`] and evaluates the operator's [`Rules`] against
+//! them. The result for a pair of nodes is a [`Permit`], which lists the actions they may perform
+//! on each other.
 //!
 //! Only servers evaluate rules. Nodes never receive them, because the rules would reveal the names
 //! and owners of unrelated nodes. Instead, a node receives and enforces one permit per peer.

@@ -1,16 +1,16 @@
 //! Membership certificates and their revocations.
 //!
-//! Both are signed with the cluster key. A certificate states that a node is a member under a given
-//! name, and a revocation states that the node is no longer a member.
+//! Both are signed with the cluster key. A certificate proves that a node is a member and binds it
+//! to a name. A revocation ends that membership.
 //!
-//! Peers verify each other's certificates in every introduction. As a result, a server without the
-//! cluster key cannot pass off an outsider as a member, but it can still admit existing members
-//! without contacting the cluster's home server.
+//! Peers verify each other's certificates in every introduction. This lets a server that does not
+//! have the cluster key serve existing members without contacting the cluster's home server. Such a
+//! server cannot add members, because it cannot sign certificates.
 //!
 //! A revocation applies to all certificates that expire no later than its `until` time. A
 //! certificate with a later expiry must have been issued after the removal, which means that the
-//! cluster has readmitted the node. This is why nobody needs to be notified when a revocation is
-//! lifted.
+//! cluster has readmitted the node. Lifting a revocation therefore requires no notification: peers
+//! simply accept the new certificate.
 
 use std::fmt;
 use std::str::FromStr;
@@ -190,7 +190,8 @@ pub struct MembershipCertificate {
 /// The text is no membership certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "expected the cluster key and a membership certificate on one line, as saved by a node that has joined"
+    "expected the cluster key and a membership certificate on one line, in the format a node saves after \
+     joining"
 )]
 pub struct ParseMembershipCertificateError;
 

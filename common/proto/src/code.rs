@@ -71,11 +71,11 @@ codes! {
     /// The join handshake timed out.
     HandshakeTimeout = "handshake_timeout",
         "the join handshake timed out after 10 s; check the network between the node and the server. The \
-         node retries automatically";
+         node will retry automatically";
     /// The connection was idle for too long, or the node did not read its messages fast enough.
     TooSlow = "too_slow",
         "the connection was idle for too long, or the node could not keep up with the server; the node \
-         reconnects automatically";
+         will reconnect automatically";
     /// The name is invalid.
     BadName = "bad_name",
         "the name is invalid; use 1 to 63 letters, digits, '.', '_' or '-', starting with a letter or digit";
@@ -85,8 +85,9 @@ codes! {
          the clusters";
     /// The name is already used by another node.
     NameTaken = "name_taken",
-        "the name is already used by another node; choose a different name or use that node's key. If this \
-         machine replaces that node, ask the operator to run `meetpoint nodes replace NAME`";
+        "the name is already used by another node; choose a different name or use the existing node's key. \
+         To replace the existing node with this machine, ask the operator to run `meetpoint nodes replace \
+         NAME`";
     /// The node's signature in the handshake is invalid.
     BadSignature = "bad_signature",
         "the handshake signature does not match the public key; check the node's key. If you are writing \
@@ -114,7 +115,8 @@ codes! {
          secret and put it first in the node's list of secrets";
     /// The operator revoked the node's session.
     SessionRevoked = "session_revoked",
-        "the operator revoked the node's session; the node rejoins using its join token or cluster secret";
+        "the operator revoked the node's session; the node will rejoin using its join token or cluster \
+         secret";
     /// The membership certificate has expired or is not yet valid.
     CertificateExpired = "certificate_expired",
         "the membership certificate has expired or is not yet valid; check the clocks on both machines, or \
@@ -125,11 +127,11 @@ codes! {
          certificate; join through the home server first";
     /// Too many attempts were made from this address.
     RateLimited = "rate_limited",
-        "too many attempts were made from this address; wait for the indicated retry delay, then try again";
+        "too many attempts were made from this address; try again after the retry delay";
     /// The server or the cluster has reached a capacity limit.
     ServerFull = "server_full",
         "the server has reached a limit, such as its `max-nodes` setting or the cluster's `max_nodes`; the \
-         node retries automatically";
+         node will retry automatically";
     /// Too many nodes are connected from this address.
     SourceFull = "source_full",
         "too many nodes are connected from this address; disconnect some of them, or ask the operator to \
@@ -144,26 +146,27 @@ codes! {
          and name";
     /// Another running process is already connected with this node's key.
     KeyInUse = "key_in_use",
-        "another machine is already connected with this node's key, possibly because a disk was cloned; keep \
-         the key file on only one machine. On the other, move the key file away to generate a new key, and \
-         choose a different node name";
+        "another machine is already connected with this node's key, possibly because a disk was cloned; \
+         each machine needs its own key. On one of the machines, move the key file aside so that a new key \
+         is generated, and choose a different node name";
     /// The join token requires the operator to approve new nodes, and this node has not been
     /// approved yet.
     ApprovalPending = "approval_pending",
-        "the node is waiting for the operator's approval; it joins automatically once the operator runs \
-         `meetpoint nodes approve`";
+        "the node is waiting for the operator's approval; it will join automatically once the operator \
+         runs `meetpoint nodes approve`";
     /// The operator renamed the node.
-    Renamed = "renamed", "the operator renamed this node; the node rejoins automatically under the new name";
+    Renamed = "renamed",
+        "the operator renamed this node; the node will rejoin automatically under the new name";
     /// The operator removed the node from the cluster.
     Removed = "removed",
         "the operator removed this node from the cluster; ask the operator to lift the revocation \
          (`meetpoint revocations lift`)";
     /// The cluster's effective network changed, so the node must be admitted again.
     ClusterChanged = "cluster_changed",
-        "the cluster switched between PUBLIC and PRIVATE; the node rejoins automatically under the new \
+        "the cluster switched between PUBLIC and PRIVATE; the node will rejoin automatically under the new \
          admission rules";
     /// The server is shutting down.
-    Shutdown = "shutdown", "the server is shutting down; the node reconnects automatically";
+    Shutdown = "shutdown", "the server is shutting down; the node will reconnect automatically";
     /// The node connected from a public address, but the cluster is effectively PRIVATE.
     PublicNodeInPrivateCluster = "public_node_in_private_cluster",
         "the cluster is effectively PRIVATE, but the node is connecting from a public address; join from the \
@@ -200,8 +203,8 @@ codes! {
          observed address or leave it unset";
     /// The cluster's network type differs from the type that the node requires.
     ClusterTypeMismatch = "cluster_type_mismatch",
-        "the cluster's network type does not match the type the node requires; remove the requirement, or \
-         join a different cluster";
+        "the node is configured to require a different cluster network type; remove that setting, or join \
+         a different cluster";
     /// The seed is public, but the cluster is PRIVATE.
     PublicSeedInPrivateCluster = "public_seed_in_private_cluster",
         "a PRIVATE cluster cannot have a public seed; use a DYNAMIC cluster, or remove the seed";
@@ -221,18 +224,18 @@ codes! {
          effectively PUBLIC, or a private address if it is PRIVATE";
     /// The server could not reach the seed to verify it.
     SeedUnreachable = "seed_unreachable",
-        "this server cannot reach the seed at its address; if the seed runs on another machine, start it and \
-         allow inbound TCP to its HTTP port. If the address points to this server and the router does not \
-         support hairpinning, connect one node from outside your network to verify the address, or set \
-         `external-ip` to that address";
+        "this server cannot reach the seed at its address; if the seed runs on another machine, start it \
+         and allow inbound TCP to its HTTP port. If the address points to this server, your router may not \
+         support hairpinning. In that case, verify the address by connecting a node from outside your \
+         network, or set `external-ip` to that address";
     /// The server at the seed's address presented a key that differs from the pinned key.
     SeedWrongKey = "seed_wrong_key",
         "the server at the seed's address presented an unexpected key; compare the configured key with \
          `seed_key` in that server's /v1/status, and update the seed if its key has changed";
     /// The server at the seed's address does not recognize that address as its own.
     SeedNotHere = "seed_not_here",
-        "the server at the seed's address does not recognize that address as its own; on that server, \
-         configure the address as its external IP or as a seed (`external-ip`, `seed`)";
+        "the server at the seed's address is not configured to use that address; on that server, set the \
+         address as the external IP or add it as a seed (`external-ip`, `seed`)";
     /// The server at the seed's address does not serve this cluster.
     SeedOtherCluster = "seed_other_cluster",
         "the server at the seed's address serves a different cluster; on that machine, run the command \
@@ -244,8 +247,8 @@ codes! {
     /// The seed registered itself and has not been approved yet. Until the operator approves it,
     /// the server only contacts it at the address that it registered from.
     SeedNotApproved = "seed_not_approved",
-        "the seed has not been approved, so the server only contacts it at the address it registered from; \
-         approve it with `meetpoint seeds approve NAME`";
+        "the seed has not been approved, so the server will only contact it at the address it registered \
+         from; approve it with `meetpoint seeds approve NAME`";
     /// The cluster has no node with the given name or ID.
     UnknownPeer = "unknown_peer",
         "the cluster has no node with this name or ID; run `meetpoint nodes` to list the nodes";
@@ -264,7 +267,7 @@ codes! {
     /// The server does not support leases.
     NoLeases = "no_leases",
         "this server does not support leases because it runs an older version or is not the cluster's home \
-         server; upgrade it, or connect to the home server";
+         server; upgrade the server, or connect to the home server";
     /// The node no longer holds the lease, because it expired or was revoked.
     LeaseLost = "lease_lost",
         "the lease was lost because it was not renewed in time or the operator revoked it; stop any work \
@@ -284,16 +287,16 @@ codes! {
     /// No path to the peer could be established, either directly or through a relay.
     NoPath = "no_path",
         "the peer did not respond directly or through a relay; check that it is still online. The operator \
-         can run `meetpoint status` to see whether a seed is down or no relay is configured (`relay-ip`). If \
-         neither is the case, check the relay's ports and quotas";
+         can run `meetpoint status` to confirm that all seeds are up and a relay is configured \
+         (`relay-ip`), and then check the relay's ports and quotas";
     /// The pass (JWT) is not valid for this node and cluster.
     BadPass = "bad_pass",
         "the pass (JWT) is not valid for this node and cluster; check its claims, and make sure that its \
          issuer and signing key are registered (`meetpoint issuers list`)";
     /// The pass (JWT) has expired. The node can rejoin with a new one.
     PassExpired = "pass_expired",
-        "the pass (JWT) has expired; the node requests a new one from its backend. If the new pass is also \
-         rejected, check the clocks on the backend and the server";
+        "the pass (JWT) has expired; the node will request a new one from the application backend. If the \
+         new pass is also rejected, check the clocks on the backend and the server";
     /// The operator has locked out the node's owner.
     LockedOut = "locked_out",
         "the node's owner is locked out; ask the operator to unlock the user (`meetpoint users unlock`)";

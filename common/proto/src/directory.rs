@@ -4,10 +4,10 @@
 //! A *block* is any piece of data that an application assigns an ID to, such as a file, a chunk or
 //! a model. The nodes that store a block are its *holders*.
 //!
-//! Nodes report changes in [`Batch`]es and describe themselves in an [`Announcement`]. If the
-//! connection does not authenticate the node, the report is wrapped in [`Signed`]. A node that has
-//! been offline uses [`sync`] to find out which reports the server is missing. An application that
-//! keeps a local copy of the directory uses [`copy`] to fetch the changes.
+//! Nodes report changes in [`Batch`]es and describe themselves in an [`Announcement`]. Reports sent
+//! over an unauthenticated connection are wrapped in [`Signed`]. A node that has been offline uses
+//! [`sync`] to find out which reports the server is missing. An application that keeps a local copy
+//! of the directory uses [`copy`] to fetch the changes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -268,8 +268,8 @@ pub enum SignedError {
     NodeId(String),
     /// Another text, key or time was signed.
     #[error(
-        "invalid signature; join \"meetpoint/v1/signed\", the timestamp, the node ID and the payload with \
-         newlines, then sign the result with the node's key"
+        "invalid signature; use the node's key to sign \"meetpoint/v1/signed\", the timestamp, the node ID \
+         and the payload, separated by newlines"
     )]
     Signature,
     /// The clocks differ, or the message is old.

@@ -3,8 +3,8 @@
 //! A single function builds the explanation from the available evidence, so the server, the nodes
 //! and the CLI all use the same wording. The result is purely informational.
 //!
-//! [`prospect`] predicts what kind of connection the two NATs allow. It relies on the NAT behavior
-//! that the nodes report, which is not verified.
+//! [`prospect`] predicts what kind of connection is possible between two nodes, based on their
+//! self-reported (and unverified) NAT behavior.
 
 use std::fmt::Write;
 
@@ -43,8 +43,8 @@ impl BlackHole {
     pub const fn explanation(self) -> &'static str {
         match self {
             Self::LongPackets => {
-                "a UDP path drops 1,200-byte packets, so the nodes prefer any other path, including a relay \
-                 (raise the MTU of the tunnel or filter between them)"
+                "a UDP path drops 1,200-byte packets, so the nodes prefer any other path, including a \
+                 relay (raise the MTU of any tunnel or packet filter between the nodes)"
             }
             Self::Data => {
                 "a UDP path passes connectivity checks but drops data, so the nodes prefer any other path, \

@@ -17,7 +17,7 @@ pub(crate) static BASE32: LazyLock<Encoding> = LazyLock::new(|| {
     spec.symbols.push_str("abcdefghijklmnopqrstuvwxyz234567");
     spec.translate.from.push_str("ABCDEFGHIJKLMNOPQRSTUVWXYZ");
     spec.translate.to.push_str("abcdefghijklmnopqrstuvwxyz");
-    #[allow(clippy::expect_used, reason = "a constant specification")]
+    #[allow(clippy::expect_used, reason = "the specification is a constant")]
     spec.encoding().expect("the specification is valid")
 });
 

@@ -1,8 +1,8 @@
 //! Builds, signs and verifies the transcript of a join handshake.
 //!
-//! The transcript covers the `hello` and `challenge` messages, including both nonces and all keys.
-//! Each kind of signature uses a separate [`Domain`], so a signature cannot be reused for another
-//! purpose.
+//! The *transcript* is the data that both sides sign. It covers the `hello` and `challenge`
+//! messages, including both nonces and all keys. Each kind of signature uses a separate [`Domain`],
+//! so a signature cannot be reused for another purpose.
 //!
 //! The transcript has two formats. The protocol revisions ([`REVISION`]) in the two messages
 //! determine which one is used:
@@ -14,8 +14,8 @@
 //!   implementations reserialize the parsed `hello`, which drops all unknown fields, so newer
 //!   implementations must leave those fields out too.
 //!
-//! If an attacker strips the revision from both messages, both sides use the second format, and
-//! fields from later revisions have no effect.
+//! An attacker can force the older format by stripping the revision from both messages. Both sides
+//! then ignore the unsigned fields from later revisions.
 
 use ed25519_dalek::{Signer, SigningKey};
 use hmac::Mac as _;
@@ -129,7 +129,7 @@ impl Transcript {
         key.hmac(&self.message(Domain::Secret)).verify_slice(mac.as_bytes()).is_ok()
     }
 
-    /// Returns the bytes to sign, which consist of the domain tag followed by the body.
+    /// Returns the bytes to sign: the domain tag followed by the body.
     fn message(&self, domain: Domain) -> Vec<u8> {
         let mut message = Vec::with_capacity(self.body.len() + 64);
         field(&mut message, domain.tag(self.format));

@@ -1,9 +1,8 @@
 //! Types, rules and protocol messages shared by Meetpoint servers and nodes.
 //!
 //! This crate performs no I/O, stores nothing, and never reads a clock or a random source. It only
-//! contains logic that both sides need. Servers and nodes use the same decision tables ([`rules`])
-//! and messages ([`wire`]), so any disagreement between them is a bug in this crate and can be
-//! caught by its tests.
+//! contains logic that both sides need. Sharing the decision tables ([`rules`]) and messages
+//! ([`wire`]) keeps servers and nodes consistent and lets that logic be tested in one place.
 //!
 //! * [`id`] and [`name`] define validated newtypes. External input is always parsed into one of
 //!   these types before it is used.

@@ -1,8 +1,8 @@
 //! The request that `meetpoint login` sends to obtain a join token for a machine.
 //!
-//! The machine authorizes the request with an existing token, which is either an invitation or a
-//! join token that requires approval. It generates the new token locally and sends only the public
-//! key, so no secret is transmitted and the request is safe to retry.
+//! The request is authorized by an existing token: either an invitation or a join token that
+//! requires approval. The machine generates the new token locally and sends only its public key, so
+//! no secret is transmitted and the request is safe to retry.
 //!
 //! The request is signed with both the existing token and the new one. The first signature proves
 //! that the machine is authorized, and the second proves that it owns the new key.

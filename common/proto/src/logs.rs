@@ -1,8 +1,9 @@
 //! The protocol that nodes use to access logs and stored messages on their server.
 //!
 //! A *log* is a numbered sequence of entries that the servers store on disk. A *mailbox* is a log
-//! that holds one member's stored messages with a given message name. A node accesses both through
-//! a single *session*, which is a WebSocket connection to [`session_path`] that carries [`frames`].
+//! of stored messages, and there is one for each combination of recipient and message name. A node
+//! accesses both through a single *session*, a WebSocket connection to [`session_path`] (see
+//! [`frames`] for the framing).
 //!
 //! These types are sent in postcard format, and [`Change`] is also stored in that format. To
 //! preserve compatibility, never change existing fields and only add new variants at the end of an

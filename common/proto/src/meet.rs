@@ -1,15 +1,18 @@
-//! The protocol that lets a publicly reachable node introduce two of its peers while no server is
-//! reachable.
+//! Peer-assisted signaling, which lets two nodes connect when no server is reachable.
+//!
+//! A publicly reachable node, the **introducer**, stands in for the server and forwards signaling
+//! messages between the two nodes, called its **guests**.
 //!
 //! # Message flow
 //!
-//! A node that cannot reach any server picks a peer to which it already has a direct path. It opens
-//! a QUIC connection over that path with a dedicated protocol name ([`ALPN`]), and uses a single
-//! stream. The peer is called the **introducer**, and the node is its **guest**. The TLS handshake
-//! authenticates the guest's key. Each message is JSON, prefixed with its length as a four-byte
-//! big-endian integer.
+//! A guest chooses an introducer from the peers it already has a direct path to. It opens a QUIC
+//! connection over that path using a dedicated [`ALPN`] identifier, and the TLS handshake
+//! authenticates its key. All messages are sent on a single stream as JSON with a four-byte
+//! big-endian length prefix.
 //!
-//! In this example, C introduces A and B:
+//! The introducer assigns each connection attempt an ID, called a ticket. The guests then exchange
+//! signed connection details in [`Half`] messages, much like the offer and answer in WebRTC. In
+//! this example, C introduces A and B:
 //!
 //! ```text
 //! A -> C        hello     A's membership certificate
@@ -17,28 +20,28 @@
 //! A -> C        connect   "B"
 //! C -> A        meeting   ticket, B's certificate, A's address as observed by C
 //! C -> B        meeting   ticket, A's certificate, B's address as observed by C
-//! A -> C -> B   half      A's half of the ticket, signed by A
-//! B -> C -> A   half      B's half of the ticket, signed by B
+//! A -> C -> B   half      A's connection details, signed by A
+//! B -> C -> A   half      B's connection details, signed by B
 //! ```
 //!
-//! Once a node has sent its own half and received its peer's, it starts hole punching, just as it
-//! would with a ticket from a server.
+//! After this exchange, both nodes start hole punching, just as they would after an introduction by
+//! a server.
 //!
 //! # Trust model
 //!
-//! **The guests do not trust the introducer.** Each node signs its own [`Half`], which specifies
-//! the intended peer, the node's addresses, the expiry time, the ticket and the introducer. This
-//! means the introducer cannot forge an introduction, alter an address or replay an old
-//! introduction. No packets are sent unless one of the two nodes requested the connection
-//! ([`Half::asks`]).
+//! **The guests do not trust the introducer.** The signature on a [`Half`] covers the intended
+//! peer, the sender's addresses, the expiry time, the ticket and the introducer's ID. This prevents
+//! the introducer from forging an introduction, altering an address or replaying an old message.
+//! The guests also ignore an introduction that neither of them requested (see [`Half::asks`]).
 //!
-//! The keys for the connectivity checks are derived from an X25519 key agreement between the two
-//! nodes, so the introducer can neither forge a check nor respond to one. When the introducer tells
-//! a node its observed address, the node uses the port but does not trust the IP address.
+//! Connectivity checks are authenticated with keys derived from an X25519 exchange between the two
+//! guests, so the introducer cannot forge checks or their responses. The introducer also reports
+//! each guest's observed address, but a guest only accepts that address if it already knows the IP
+//! address to be its own.
 //!
 //! **The introducer does not trust its guests.** It verifies their certificates and rate-limits
-//! their requests. It only forwards a half if every address in the half matches the sender's
-//! observed IP address.
+//! their requests. It only forwards a [`Half`] if the addresses in it match the sender's observed
+//! IP address. Private addresses are also allowed if both guests appear to be on the same network.
 
 use std::net::SocketAddr;
 
@@ -235,10 +238,10 @@ fn check_key(shared: &[u8; 32], from: &Half, to: &Half) -> TicketKey {
     let mut key = [0; 32];
     let parts: [&[u8]; 5] =
         [CHECK_DOMAIN, from.from.as_bytes(), to.from.as_bytes(), from.key.as_bytes(), to.key.as_bytes()];
-    #[allow(clippy::expect_used, reason = "HKDF-SHA256 gives up to 8160 bytes")]
+    #[allow(clippy::expect_used, reason = "HKDF-SHA256 can produce up to 8160 bytes")]
     Hkdf::<Sha256>::new(Some(from.ticket.as_bytes()), shared)
         .expand_multi_info(&parts, &mut key)
-        .expect("32 bytes are few");
+        .expect("32 bytes is a valid HKDF output length");
     TicketKey::from_bytes(key)
 }
 

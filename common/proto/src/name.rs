@@ -1,13 +1,12 @@
-//! User-chosen names, validated when they enter the system.
+//! Validated types for user-chosen names.
 //!
-//! Names of nodes, seeds, clusters and offers (services that a node exposes) are compared with
-//! [`is_same_name`], which ignores case and a trailing dot. This is necessary because OpenSSH,
-//! browsers and resolvers convert host names to lowercase and may append a dot, and because users
-//! do not capitalize names consistently. Names are still stored and displayed with their original
-//! casing.
+//! Names of nodes, seeds, clusters and services are compared with [`is_same_name`], which ignores
+//! case and a trailing dot. This is necessary because OpenSSH, browsers and resolvers convert host
+//! names to lowercase and may append a dot, and because users do not capitalize names consistently.
+//! Names are still stored and displayed with their original casing.
 //!
-//! The cluster name is also an input to signatures and key derivation. If a node is configured with
-//! different casing, it switches to the name as it is registered on the server.
+//! The cluster name is also an input to signatures and key derivation. A node that is configured
+//! with different casing therefore switches to the casing registered on the server.
 //!
 //! Lease names are compared exactly, because applications generate them and may include
 //! case-sensitive IDs.

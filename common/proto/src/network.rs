@@ -239,11 +239,9 @@ impl fmt::Display for NatDepth {
                 f,
                 "at most {most} NATs (the router {most} hops away responds from the public address)"
             ),
-            (most, false) => write!(
-                f,
-                "probably at most {most} NATs (estimated because the first {most} routers have private \
-                 addresses)"
-            ),
+            (most, false) => {
+                write!(f, "probably at most {most} NATs (the first {most} routers have private addresses)")
+            }
         }
     }
 }
@@ -306,7 +304,7 @@ pub struct NatBehavior {
     pub udp_blocked: bool,
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde's signature")]
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
 fn is_false(flag: &bool) -> bool {
     !*flag
 }

@@ -1,8 +1,8 @@
 //! Token bucket and fixed-window rate limiters.
 //!
-//! Both take the current time as an argument and limit a single stream of events. Limiting per key
-//! requires a bounded table of limiters. That table is left to the caller, because only the caller
-//! knows which entry to evict.
+//! Both take the current time as an argument and limit a single stream of events. For per-key
+//! limits, the caller must keep its own bounded table of limiters, since the right eviction policy
+//! depends on the use case.
 
 use std::time::{Duration, Instant};
 

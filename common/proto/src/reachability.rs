@@ -1,9 +1,10 @@
 //! The reachability of a node from outside its private network.
 //!
 //! Reachability is derived from the node's classification. The server and the node each compute it
-//! with this module, so it is never sent to the node. The cluster's effective network is not an
-//! input: in an effectively PRIVATE cluster, nodes have no observed addresses, which already yields
-//! the right result.
+//! locally, so the server does not need to send it.
+//!
+//! Clusters that are effectively PRIVATE need no special handling. Their nodes have no observed
+//! addresses, so they are reported as privately reachable only.
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -8,12 +8,12 @@
 //! * [`CLUSTER`] derives a cluster's effective network from its type and its seeds.
 //! * [`SEED`] derives a seed's class from its declared network type and its address.
 //! * [`ADDRESS`] selects the address that is used to classify a node.
-//! * [`ADMISSION`] decides whether a node is admitted, and with which class.
+//! * [`ADMISSION`] decides whether a node is admitted and which class it gets.
 //! * [`DISCOVERY`] derives a node's class from the result of STUN discovery.
 //! * [`EVIDENCE`] derives the NAT behavior from a node's mapped addresses.
 //!
-//! This module does not collect the inputs to the tables or keep track of time. For example, the
-//! broker is responsible for enforcing [`PROBATION_MS`].
+//! Callers are responsible for gathering the inputs and enforcing timeouts. For example, the broker
+//! enforces [`PROBATION_MS`].
 
 mod address;
 mod admission;

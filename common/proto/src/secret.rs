@@ -1,4 +1,4 @@
-//! Cluster secrets, the join credentials that all nodes of a cluster share.
+//! Cluster secrets: join credentials shared by all nodes in a cluster.
 //!
 //! A node proves that it knows the secret by computing an HMAC-SHA256 over the join transcript,
 //! using a key derived from the secret and the cluster name. HMAC is used because it requires
@@ -99,8 +99,9 @@ impl ClusterSecret {
         let mut out = [0; N];
         let hkdf = Hkdf::<Sha256>::new(Some(DOMAIN), &self.0);
         // A label has no zero byte and a name has none, so no two pairs are the same bytes.
-        #[allow(clippy::expect_used, reason = "HKDF-SHA256 gives up to 8160 bytes")]
-        hkdf.expand_multi_info(&[label, &[0], cluster.as_str().as_bytes()], &mut out).expect("N is small");
+        #[allow(clippy::expect_used, reason = "HKDF-SHA256 can produce up to 8160 bytes")]
+        hkdf.expand_multi_info(&[label, &[0], cluster.as_str().as_bytes()], &mut out)
+            .expect("N is a valid HKDF output length");
         out
     }
 }
@@ -145,7 +146,7 @@ fn pbkdf2(password: &[u8], salt: &[u8], rounds: u32) -> [u8; 32] {
 
 fn keyed(key: &[u8]) -> Hmac<Sha256> {
     #[allow(clippy::expect_used, reason = "HMAC takes keys of any length")]
-    Hmac::<Sha256>::new_from_slice(key).expect("any length is a key")
+    Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length")
 }
 
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_LEN] {

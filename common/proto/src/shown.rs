@@ -1,8 +1,7 @@
 //! Redaction of secrets in error and log messages.
 //!
-//! Users sometimes pass a secret where the path of a secret file is expected, or include a password
-//! in a URL. These values must not be echoed, because messages end up in logs that other people can
-//! read.
+//! Users sometimes pass a secret in place of a file path, or include a password in a URL. These
+//! values must not be echoed, because messages end up in logs that other people can read.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -17,7 +16,7 @@ const MIN_SECRET_LEN: usize = 16;
 pub fn secret_file(path: &Path) -> Cow<'_, str> {
     let name = path.to_string_lossy();
     if may_be_secret(&name) {
-        return "(hidden because it looks like a secret; specify the path of a file that contains it)".into();
+        return "(hidden because it looks like a secret; specify the path to a secret file instead)".into();
     }
     name
 }

@@ -2,8 +2,8 @@
 //!
 //! The secret part of a token is the seed of an Ed25519 key. The node signs the join transcript
 //! with this key, and the server stores only the public key. As a result, the secret is never
-//! transmitted, and the contents of the server's database are not enough to join. With an HMAC, in
-//! contrast, the server would have to store a key that grants access.
+//! transmitted, and an attacker who reads the server's database cannot use it to join. An HMAC
+//! would not provide this protection, because the server would have to store the key itself.
 
 use std::fmt;
 use std::str::FromStr;
@@ -181,8 +181,8 @@ impl JoinToken {
 fn derive<const N: usize>(secret: &[u8], label: &[&[u8]]) -> [u8; N] {
     let mut out = [0; N];
     let hkdf = Hkdf::<Sha256>::new(Some(b"meetpoint/v1/join-token"), secret);
-    #[allow(clippy::expect_used, reason = "HKDF-SHA256 gives up to 8160 bytes")]
-    hkdf.expand_multi_info(label, &mut out).expect("N is small");
+    #[allow(clippy::expect_used, reason = "HKDF-SHA256 can produce up to 8160 bytes")]
+    hkdf.expand_multi_info(label, &mut out).expect("N is a valid HKDF output length");
     out
 }
 

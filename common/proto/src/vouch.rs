@@ -4,7 +4,7 @@
 //! and to authenticate its link to the cluster's home server.
 //!
 //! Because a seed is identified by its signature and not by its TLS certificate, it needs neither a
-//! domain name nor a certificate authority. Verification also works when the seed is behind a
+//! domain name nor a certificate authority. Verification works even when the seed is behind a
 //! TLS-terminating proxy.
 //!
 //! A seed uses the same key in all clusters. Each type of message has its own domain separator, so

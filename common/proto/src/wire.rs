@@ -686,6 +686,6 @@ fn decode<'a, T: Deserialize<'a>>(frame: &'a str) -> Result<T, DecodeError> {
 /// Writes a message as a frame. Both sides send hello and challenge as this writes them: the transcript covers that text.
 #[must_use]
 pub fn encode<T: Serialize>(message: &T) -> String {
-    #[allow(clippy::expect_used, reason = "these types have string keys only and no failing serializer")]
-    serde_json::to_string(message).expect("control messages always serialise")
+    #[allow(clippy::expect_used, reason = "serializing these types cannot fail")]
+    serde_json::to_string(message).expect("control messages always serialize")
 }

@@ -1,5 +1,5 @@
 //! A minimal DNS server on the loopback interface, for testing code that performs lookups.
-#![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a test that can't go on ends")]
+#![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "test helpers may panic")]
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;

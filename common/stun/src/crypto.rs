@@ -1,8 +1,9 @@
 //! Message integrity (HMAC-SHA1 and HMAC-SHA256) and fingerprints (CRC-32) for STUN messages.
 //!
-//! All three are computed as if the attribute that carries the result were the last one in the
-//! message, which affects the length field in the header (RFC 8489, sections 14.5 to 14.7). These
-//! functions take the bytes that precede the attribute and adjust the length themselves.
+//! Each value covers the message header, including its length field. For the computation, that
+//! field must be set as if the message ended with the attribute being computed (RFC 8489, sections
+//! 14.5 to 14.7). These functions take the bytes that precede the attribute and adjust the length
+//! themselves.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;

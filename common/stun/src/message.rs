@@ -9,8 +9,7 @@
 //!
 //! * The length of the datagram must match the length in its header.
 //! * Attributes that follow MESSAGE-INTEGRITY are not returned.
-//! * Nothing is logged, even if parsing fails, so untrusted senders cannot write to the server's
-//!   log.
+//! * Nothing is logged, even if parsing fails, so untrusted senders cannot flood the server's log.
 //! * The HMAC key schedule is computed once and reused for both the request and its response
 //!   without locking.
 

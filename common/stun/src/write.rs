@@ -39,7 +39,7 @@ impl Writer {
     /// Adds an attribute and pads it with zeros to a multiple of four.
     #[inline]
     pub fn attribute(&mut self, kind: u16, value: &[u8]) {
-        debug_assert!(u16::try_from(value.len()).is_ok(), "an attribute is shorter than 64 KiB");
+        debug_assert!(u16::try_from(value.len()).is_ok(), "attribute must be shorter than 64 KiB");
         let [kind_high, kind_low] = kind.to_be_bytes();
         let [len_high, len_low] = (value.len() as u16).to_be_bytes();
         self.payload.push(&[kind_high, kind_low, len_high, len_low]);

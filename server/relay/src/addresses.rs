@@ -1,5 +1,4 @@
-//! Determines the server's own IP addresses: the local ones it binds to and the public ones clients
-//! see.
+//! Determines the server's local and public IP addresses.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

@@ -3,8 +3,8 @@
 //! The expensive step of a handshake is responding to the `ClientHello`. Only a few handshakes may
 //! run this step at a time, so a burst of new clients cannot starve established connections.
 //!
-//! A handshake never holds its slot while it waits for the client, so stalled handshakes do not
-//! delay others, no matter how many addresses they come from. The listener's
+//! A handshake does not count toward this limit while it is waiting for the client, so slow or
+//! stalled clients cannot delay anyone else, even if they use many addresses. The listener's
 //! [`ConnectionLimiter`](crate::ConnectionLimiter) caps the number of stalled handshakes.
 
 use std::future::poll_fn;

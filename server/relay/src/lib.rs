@@ -9,9 +9,9 @@
 //! 3. Call [`RelayServer::run`]. While it runs, you can use a [`RelayHandle`] to list and delete
 //!    allocations, read counters and change quotas.
 //!
-//! The server is split into shards, each running on its own thread (one per core). The `udp` module
-//! implements them. Packets are relayed in `udp/shard.rs`. The `stream` module accepts TCP and TLS
-//! connections and forwards their frames to the shards.
+//! The server is split into shards, each running on its own thread (one per core). The shards are
+//! implemented in the `udp` module, with the packet loop in `udp/shard.rs`. The `stream` module
+//! accepts TCP and TLS connections and forwards their frames to the shards.
 //!
 //! [`ConnectionLimiter`], [`HandshakeQueue`], [`next_connection`], [`proxy_protocol`] and the
 //! address helpers are public so that all of a server's listeners can follow the same rules.

@@ -1,8 +1,8 @@
 //! Parses PROXY protocol headers (versions 1 and 2).
 //!
 //! A proxy that forwards TCP without terminating TLS may send this header at the start of each
-//! connection to report the client's address. The header is only accepted from trusted proxies. Any
-//! other connection that sends one is rejected.
+//! connection to report the client's address. If the header comes from anyone other than a trusted
+//! proxy, the connection is rejected.
 //!
 //! See <https://www.haproxy.org/download/2.6/doc/proxy-protocol.txt> for the specification.
 

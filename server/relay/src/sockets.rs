@@ -3,8 +3,8 @@
 //! Binding is a separate step so that the caller can fail early on a bad address, before writing
 //! anything to disk.
 //!
-//! Each address family uses separate sockets. `[::]:PORT` also implies `0.0.0.0:PORT`, unless IPv4
-//! addresses are specified explicitly.
+//! Each address family uses separate sockets. If no IPv4 address is configured, listening on
+//! `[::]:PORT` also binds `0.0.0.0:PORT`.
 
 mod tcp;
 mod udp;

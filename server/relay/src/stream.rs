@@ -5,9 +5,8 @@
 //! of the connection's shard, and the shard's responses are written back in batches.
 //!
 //! As in coturn, every port accepts both plain and TLS connections, because some clients use plain
-//! TCP on the TLS port or vice versa. The first byte distinguishes the two. If a transport is
-//! disabled, its port is not opened, and the remaining port rejects connections that use that
-//! transport.
+//! TCP on the TLS port or vice versa. The protocol is detected from the first byte. Disabling TCP
+//! or TLS closes its port and also disables it on the other port.
 //!
 //! * `accept` accepts connections and performs a TLS handshake if the client starts one.
 //! * `limiter` enforces the connection limits.
@@ -21,8 +20,8 @@
 //!
 //! * A shard never waits for a connection. If a connection's queue is full, responses and relayed
 //!   data are dropped, just as datagrams would be.
-//! * A connection does wait for its shard. It stops reading while the inbox is full, so TCP flow
-//!   control slows the client down.
+//! * Shards apply backpressure to connections. A connection stops reading while its shard's inbox
+//!   is full, so TCP flow control slows the client down.
 //! * Each `Opened` is followed by exactly one `Closed`, regardless of why the connection closes.
 //! * Unauthenticated clients can only hold a limited number of resources, and only for a limited
 //!   time.

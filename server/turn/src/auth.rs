@@ -1,19 +1,19 @@
 //! The long-term credential mechanism (RFC 8489, section 9.2.4).
 //!
-//! The nonce is deliberately checked before the credentials, which is the reverse of the order in
-//! the RFC. This way, a sender that has no valid nonce for its source address costs the server only
-//! one short HMAC. It also learns nothing about credentials and cannot exhaust the response rate
-//! limit for verified sources. If both the nonce and the credentials are wrong, the client gets
-//! error 438 first and 401 on its next attempt.
+//! The nonce is deliberately checked before the credentials, reversing the order in the RFC. A
+//! request without a valid nonce then costs the server only one short HMAC. Its sender learns
+//! nothing about the credentials and cannot exhaust the rate limit for verified clients. If both
+//! the nonce and the credentials are wrong, the client gets error 438 first and 401 on its next
+//! attempt.
 //!
-//! There are two kinds of users. The server stores nothing about users with time-limited
-//! credentials ([`crate::credentials`]), whereas static users ([`crate::users`]) are configured in
-//! advance. A username that contains a colon is treated as time-limited. Any other username is
-//! first looked up as a static user and, if there is no match, parsed as a bare expiry timestamp.
+//! There are two kinds of users: static users ([`crate::users`]), which are configured in advance,
+//! and users with time-limited credentials ([`crate::credentials`]), which the server does not
+//! store. A username that contains a colon is treated as time-limited. Any other username is first
+//! looked up as a static user and, if there is no match, parsed as a bare expiry timestamp.
 //!
-//! USERHASH can only identify static users. A hashed time-limited username is treated as an unknown
-//! user, so the server only advertises username anonymity if the operator enables it
-//! ([`Users::announcing_hashes`]).
+//! USERHASH can only identify static users. The server cannot recover a time-limited username from
+//! its hash and treats it as unknown. For this reason, username anonymity is only advertised if the
+//! operator enables it ([`Users::announcing_hashes`]).
 
 use std::sync::Arc;
 use std::time::Duration;

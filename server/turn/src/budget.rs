@@ -10,17 +10,17 @@
 //!   refresh every 20 s. A source is an IPv4 address or an IPv6 /64, because anyone who controls
 //!   one address in a /64 usually controls all of them. A request with a valid nonce has proven its
 //!   source address, so it is counted separately, per address and port. A flood that spoofs a
-//!   client's address therefore cannot lock that client out. Sources are never banned, and an
-//!   exhausted budget always refills over time.
+//!   client's address therefore cannot lock that client out. Sources are never banned; an exhausted
+//!   budget simply refills over time.
 //! * The **amplified** budget limits responses that are larger than their request. The plain
 //!   Binding response is exempt; it is only 1.6 times the size of the smallest request (2.2 times
 //!   over IPv6). When this budget is exhausted, Binding responses are reduced to the plain form and
-//!   challenges are dropped. This budget does not apply when the request is at least as large as
-//!   its response, which is true of any request with a username issued by this server.
+//!   authentication challenges are dropped. Requests with a username issued by this server are
+//!   unaffected, because they are always at least as large as the response.
 //! * The **redirected** budget limits responses that are sent to a port other than the request's
 //!   source port, or from a listener other than the one that received the request (RFC 5780). When
-//!   this budget is exhausted, such requests are dropped, because a plain response would give the
-//!   client a false result.
+//!   this budget is exhausted, such requests are dropped. Responding normally would mislead the
+//!   client about its NAT's behavior.
 //!
 //! Sources are tracked in a fixed-size count-min sketch with two rows, which stores no addresses.
 //! Each slot holds the time at which a leaky bucket would be empty (GCRA), and a source gets a

@@ -160,12 +160,12 @@ pub enum ConfigError {
         family: &'static str,
     },
     /// A family has alternate listeners without a primary one.
-    #[error("missing {0} listener for the primary address and main port")]
+    #[error("alternate {0} listeners require a listener on the primary address and port")]
     NoPrimary(&'static str),
     /// The listeners' addresses contradict their roles: two differ that should be equal, or the reverse.
     #[error(
-        "the {0} listener addresses do not match their roles: expected two IP addresses with the \
-         same two ports on each"
+        "invalid {0} listeners for NAT behavior discovery: expected two IP addresses, each using the same \
+         two ports"
     )]
     NotASquare(&'static str),
     /// The realm is empty, too long, or not plain printable text.
@@ -174,13 +174,13 @@ pub enum ConfigError {
     )]
     Realm,
     /// The source table would have no slot or take more than a quarter of a gigabyte.
-    #[error("invalid number of source slots: expected 1 to {MAX_SOURCE_SLOTS}")]
+    #[error("invalid size for the per-source rate limit table: expected 1 to {MAX_SOURCE_SLOTS}")]
     SourceSlots,
     /// A budget that never allows anything.
     #[error("invalid response budget: the rate per second and the burst size must both be at least 1")]
     Budget,
     /// There is no relay address, or one of the other family, or one that is not a single host's.
-    #[error("missing or invalid relay address: expected a single host address of the matching IP family")]
+    #[error("missing or invalid relay address: expected a single host address in the correct IP family")]
     RelayAddress,
     /// The range of relay ports is empty or has port 0.
     #[error("invalid relay port range: must not be empty or include port 0")]

@@ -1,14 +1,14 @@
 //! Time-limited credentials in the widely used TURN REST API format.
 //!
 //! The username is `<unix seconds of expiry>:<user>`, and the password is
-//! `base64(HMAC-SHA1(secret, username))`. The user may be omitted, as Prosody and Jitsi do. A
-//! username that is only a timestamp identifies no user, so its allocations are only counted by
-//! address. As in coturn, the user may also come first, provided that it is not all digits:
+//! `base64(HMAC-SHA1(secret, username))`. The user part is optional; Prosody and Jitsi omit it. In
+//! that case, the username is just a timestamp, and allocations are counted per address rather than
+//! per user. As in coturn, the user may also come first, provided that it is not all digits:
 //! `<user>:<unix seconds of expiry>`.
 //!
-//! This format does not record when a credential was issued, which the server needs to know to tell
-//! revoked credentials from newer ones. After a user's credentials have been revoked, new ones must
-//! use the extended form `<expiry>.<unix milliseconds of issue>:<user>`.
+//! This format has no issue time, so the server cannot tell whether a credential was issued before
+//! or after a revocation. Once a user's credentials have been revoked, any new credentials for that
+//! user must use the extended form `<expiry>.<unix milliseconds of issue>:<user>`.
 //!
 //! Anyone who knows a secret can issue and verify these credentials, so the server stores nothing
 //! about their users. For stored users, see [`crate::users`]. Secrets can be rotated without

@@ -7,10 +7,11 @@
 //! tolerate packet loss, each probe is sent three times within 600 ms.
 //!
 //! Dial-backs cannot be abused for port scans or floods. The caller only passes addresses that the
-//! server has observed, each target has at most one dial-back at a time, and the total number is
-//! limited. A rejected dial-back increments a counter but is not reported to the broker, which sees
-//! it as packet loss. If a target is already being probed, a new dial-back replaces the nonce of
-//! the existing one, because the broker only expects the most recent nonce.
+//! server has observed, and the number of concurrent dial-backs is limited. A dial-back that
+//! exceeds the limit is counted and dropped, which looks like packet loss to the broker.
+//!
+//! Each target has at most one dial-back at a time. A second request for the same target just
+//! replaces the nonce, since the broker only accepts the most recent one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

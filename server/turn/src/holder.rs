@@ -2,8 +2,8 @@
 //!
 //! A node receives its credentials in the welcome message. The user part of these credentials is
 //! `node:<presence>`, where `<presence>` is the ID of the node's session. Credentials for other
-//! clients are never issued with this prefix ([`is_node_user`]), so neither kind of holder can
-//! impersonate the other.
+//! clients are never issued with this prefix ([`is_node_user`]), so nodes and other clients cannot
+//! impersonate each other.
 
 use meetpoint_proto::PresenceId;
 

@@ -55,7 +55,7 @@
 //!
 //! A server can be split into shards. Each shard is a separate [`StunServer`] that serves whichever
 //! clients the kernel assigns to it. [`Shared`] holds their common state: the budgets, the quotas
-//! and the owner of each relay port. A packet between clients on different shards is handed over
+//! and the ownership of relay ports. A packet between clients on different shards is handed over
 //! with [`Relay::ToShard`]. All other communication between shards uses [`Output::ToShard`] or
 //! [`Output::HandOver`].
 //!
@@ -72,14 +72,13 @@
 //! * Adding shards does not raise any limit.
 //! * Responses never include SOFTWARE or a reason phrase, and only include FINGERPRINT if the
 //!   request did.
-//! * Anonymous Binding requests and relayed packets never allocate memory or take a lock, except
-//!   for the packet that starts an offload.
+//! * Handling an anonymous Binding request or relaying a packet does not allocate memory or take a
+//!   lock. The only exception is a packet that triggers offloading of its channel.
 //! * No input from the network can cause a panic.
 //!
 //! # Scope
 //!
-//! This crate implements neither TLS nor TCP connections to peers (RFC 6062), and it contains no
-//! cluster logic.
+//! This crate does not implement TLS, TCP allocations (RFC 6062) or any cluster logic.
 //!
 //! The server in the `turn` crate (0.17.2) was not suitable. It stores a nonce for every spoofed
 //! packet, relays to loopback addresses, has no hook for quotas, and takes a global lock for every

@@ -1,14 +1,14 @@
 //! Tracks the server's listeners and selects the one that responds to a NAT behavior discovery
 //! request (RFC 5780).
 //!
-//! Full discovery requires listeners on two IP addresses, each with the same two ports. With fewer
-//! listeners, a CHANGE-REQUEST is still honored if the requested listener exists, because a second
-//! port is enough to show whether a NAT filters only by address or also by port. If the listener
-//! does not exist, the response is error 420. OTHER-ADDRESS is only sent if all four listeners
-//! exist, as sections 6 and 7.4 require.
+//! Full discovery requires listeners on two IP addresses, each with the same two ports. A partial
+//! setup is still useful, because a second port is enough to show whether a NAT filters by port as
+//! well as by address. A CHANGE-REQUEST is therefore honored whenever the requested listener
+//! exists. If the listener does not exist, the response is error 420. OTHER-ADDRESS is only sent if
+//! all four listeners exist, as sections 6 and 7.4 require.
 //!
-//! This only applies to UDP. A request on a stream must get its response on the same stream, so a
-//! stream listener behaves like a server without an alternate address (section 6).
+//! Discovery is only supported over UDP. A request on a stream must get its response on the same
+//! stream, so a stream listener behaves like a server without an alternate address (section 6).
 
 use std::net::SocketAddr;
 

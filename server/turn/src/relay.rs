@@ -29,12 +29,12 @@
 //!
 //! If the peer is one of this server's own relayed addresses, the packet is delivered directly to
 //! that allocation's client without passing through a relay socket. The receiving client must also
-//! have a permission for the server's relay address. If either client is a node, both must be
-//! nodes, and the broker must have introduced them. If the two are on different shards, each shard
-//! checks its own client's side ([`Relay::ToShard`]).
+//! have a permission for the server's relay address. Nodes are further restricted: they can only
+//! exchange packets with other nodes that the broker has introduced them to. If the clients are on
+//! different shards, each shard performs the checks for its own client ([`Relay::ToShard`]).
 //!
-//! This implementation is stricter than the RFC in one respect: a channel only carries data to a
-//! peer while there is also a permission for that peer. Section 12 only requires a permission for
+//! This implementation is stricter than the RFC in one respect: sending data to a peer over a
+//! channel requires a current permission for that peer. Section 12 only requires a permission for
 //! traffic from the peer to the client.
 //!
 //! TCP allocations (RFC 6062) are not supported.

@@ -1,5 +1,4 @@
-//! Rejects users whose credentials are otherwise valid but who have been revoked or have exhausted
-//! their quota.
+//! Rejects authenticated users who have been revoked or have exhausted their quota.
 //!
 //! Restrictions are checked for requests, not for each relayed packet.
 

@@ -112,9 +112,9 @@ impl StunServer {
                     self.push_relay(&relay);
                 }
             }
-            Input::RelayOpened { id } => self.relay_opened(now, id),
-            Input::OutOfDescriptors { id } => self.out_of_descriptors(now, id),
-            Input::RelayFailed { id, is_port_taken } => self.relay_failed(now, id, is_port_taken),
+            Input::RelayOpened { id } => self.handle_relay_opened(now, id),
+            Input::OutOfDescriptors { id } => self.handle_out_of_descriptors(now, id),
+            Input::RelayFailed { id, is_port_taken } => self.handle_relay_failed(now, id, is_port_taken),
             Input::OffloadStopped { id, traffic } => {
                 if let Some(relay) = &mut self.relay {
                     relay.offload_stopped(now, id, traffic, &mut self.counters);
@@ -285,7 +285,7 @@ impl StunServer {
         payload: &'a [u8],
     ) -> Option<Relay<'a>> {
         let relay = self.relay.as_mut()?;
-        relay.inbound(now, at, peer, payload, &mut self.counters.relay)
+        relay.relay_from_peer(now, at, peer, payload, &mut self.counters.relay)
     }
 
     /// Counts all that the shell has relayed for an offload so far, and returns what it may relay. `None` is followed by an

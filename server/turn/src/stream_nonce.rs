@@ -1,5 +1,5 @@
-//! Nonces issued along with a node's credentials, which let its first request over a stream (TCP or
-//! TLS) skip the authentication challenge.
+//! Pre-issued nonces, which let a node skip the authentication challenge on its first request over
+//! TCP or TLS.
 //!
 //! On a stream, a challenge costs a round trip and only yields a nonce that is bound to the source
 //! address. A node that has just joined has already provided stronger proof of its identity on its
@@ -7,15 +7,15 @@
 //! with the same lifetime as other nonces.
 //!
 //! Because this nonce is not bound to an address, an eavesdropper could replay the request from
-//! elsewhere. To prevent that, the nonce is only valid on streams and only for that username. For
-//! an Allocate request, it is also only valid while the user has no allocation
-//! ([`crate::relay::AllocationTable::has_allocation`]). Replaying any other request is useless,
-//! because a request only affects the allocation of the connection that it arrives on.
+//! elsewhere. To prevent that, the nonce is restricted to stream transports and to one username,
+//! and it cannot be used for an Allocate request once the user has an allocation
+//! ([`crate::relay::AllocationTable::has_allocation`]). Replaying other requests is harmless,
+//! because they only affect the allocation on the connection they arrive on.
 //!
 //! The nonce and the password are both MACs keyed with the credential secret, so their inputs must
-//! never collide. A password's input is a username, which always has a digit of the expiry time
-//! either at the start or right after the first colon. A nonce's input has neither: it starts with
-//! a letter, and its first colon is followed by a zero byte.
+//! never collide. The input for a password is a username, in which the expiry time comes either
+//! first or right after the first colon. The input for a nonce can never have that form: it starts
+//! with a letter, and its first colon is followed by a zero byte.
 
 use hmac::Mac;
 use subtle::ConstantTimeEq;

@@ -10,8 +10,8 @@
 //! node's username or with a time-limited username that includes a user ([`crate::credentials`]).
 //!
 //! Static and time-limited credentials with the same name belong to the same user and share its
-//! quotas. If you issue time-limited credentials for names that people choose themselves, make sure
-//! those names cannot collide with your static usernames.
+//! quotas. If you issue time-limited credentials for user-chosen names, make sure those names
+//! cannot collide with your static usernames.
 
 use std::sync::Arc;
 

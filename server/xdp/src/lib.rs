@@ -13,10 +13,10 @@
 //!   the rules along with their next hops.
 //!
 //! Any packet that the program does not relay is delivered to the server's sockets as usual, so
-//! relaying never depends on the program. The kernel detaches the program when the process exits.
+//! relaying keeps working without XDP. The kernel detaches the program when the process exits.
 //!
-//! The program does not use `bpf_fib_lookup`, which only works on devices with IP forwarding
-//! enabled, and it does not redirect packets to other devices.
+//! The program never redirects packets to other devices. It also avoids `bpf_fib_lookup`, which
+//! requires IP forwarding to be enabled on the device.
 
 #[cfg_attr(target_os = "linux", path = "linux/mod.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]
@@ -45,8 +45,8 @@ pub enum StartError {
     NotLinux,
     /// The process lacks a capability, or a filter of system calls forbids `bpf`.
     #[error(
-        "not permitted to load the XDP program; this requires CAP_BPF, CAP_NET_ADMIN and access to the bpf \
-         system call"
+        "not permitted to load the XDP program; the server needs CAP_BPF, CAP_NET_ADMIN and access to the \
+         bpf system call"
     )]
     NotPermitted,
     /// Anything else, with the kernel's reason.

@@ -17,7 +17,7 @@ pub fn start(_: Config) -> Result<Vec<KernelChannels>, StartError> {
 /// One shard's channels in the kernel. This system has none.
 pub enum KernelChannels {}
 
-#[expect(missing_docs, reason = "no value exists to call them on")]
+#[expect(missing_docs, reason = "these types cannot be constructed on this platform")]
 impl KernelChannels {
     pub const fn capacity(&self) -> usize {
         match *self {}

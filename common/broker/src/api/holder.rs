@@ -1,8 +1,8 @@
-//! Messages for delegating periodic work to the server that a node is connected through.
+//! Messages that let the broker delegate periodic work to other servers.
 //!
 //! With replicated servers, the broker runs on the leader, but a node's control connection may be
-//! held by another server, called the *holding server*. That server can handle pings and filter out
-//! duplicate STUN observations on the broker's behalf.
+//! held by another server, called the *holding server*. The holding server can handle pings and
+//! filter out duplicate STUN observations on the broker's behalf.
 
 use std::net::SocketAddr;
 use std::time::Duration;

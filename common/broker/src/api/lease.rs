@@ -1,4 +1,4 @@
-//! The lease operations that the broker requests from the registry, and their results.
+//! Lease requests from the broker to the registry, and their results.
 
 use std::net::IpAddr;
 use std::time::Duration;

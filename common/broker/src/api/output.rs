@@ -1,4 +1,4 @@
-//! Outputs of the broker, which are actions for the I/O layer to perform.
+//! Outputs of the broker: actions for the I/O layer to perform.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The addresses of a cluster's seeds, which the I/O layer supplies to the broker.
+//! A cluster's seed addresses, as supplied by the I/O layer.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;

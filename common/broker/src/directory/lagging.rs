@@ -1,9 +1,10 @@
-//! Deferred peer directory updates for members that are not subscribers.
+//! Deferred peer directory updates, for members that do not receive changes immediately.
 //!
-//! The broker accumulates changes and sends them the next time it hears from the member, when the
-//! device's radio is already awake. Since members send their keepalives at different times, this
-//! also spreads out the work. If a member with pending changes is connected through another server,
-//! the broker asks that server to report the member's next keepalive.
+//! The broker accumulates changes for each member and sends them when the member's next message
+//! arrives. On a mobile device, this avoids waking the radio just for an update. Since members send
+//! their keepalives at different times, this also spreads out the work. If a member with pending
+//! changes is connected through another server, the broker asks that server to report the member's
+//! next keepalive.
 
 use std::ops::Bound;
 use std::sync::Arc;

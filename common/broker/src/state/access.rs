@@ -1,7 +1,7 @@
 //! Access control state.
 //!
-//! It includes the attributes, passes and rooms of both online and offline nodes, and records which
-//! peers each member needs permission updates for.
+//! This covers the attributes, passes (JWTs) and rooms of both online and offline nodes. It also
+//! records which members must be notified when a node's permissions change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The queue of permission changes (permits) and room updates waiting to be sent to a member.
+//! The queue of permission changes and room updates waiting to be sent to a member.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,5 +1,4 @@
-//! Snapshots of the peer directory, used to compute updates for members that are not subscribed to
-//! it.
+//! Snapshots of the peer directory, used to compute deferred updates.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //!
 //! Names are case-insensitive, and the registry assigns each name to only one node. However, a
 //! registry created by an older Meetpoint version may contain two nodes with names that differ only
-//! in case. Both remain members, and each can be looked up by its exact, case-sensitive name.
+//! in case. Both nodes remain members, and each can be looked up using its exact casing.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! Pending notifications of node removals, for members that are not subscribed to the peer
-//! directory.
+//! Queued node removal notifications for members that do not receive live directory updates.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Instant;

@@ -1,11 +1,11 @@
 //! Replay protection for a node's signed messages.
 //!
-//! Each message is accepted only once and is rejected if a newer one has already been accepted.
+//! A message is rejected if it is a duplicate or is older than the last accepted message.
 //!
 //! If a node's clock runs ahead and is then corrected, its new messages look older than the ones
 //! already accepted. To avoid rejecting them, each message's timestamp is capped at its arrival
-//! time. On its own, that cap would allow a future-dated message to be replayed, so the original
-//! timestamps of accepted messages are remembered as well.
+//! time. Capping alone would let an attacker replay a future-dated message, since the copy would
+//! get a later arrival time. To prevent this, the broker also remembers the original timestamps.
 
 use crate::api::Stamp;
 

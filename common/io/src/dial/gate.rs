@@ -1,5 +1,4 @@
-//! The trait through which the dialer accesses the network, and an implementation that allows all
-//! traffic.
+//! The dialer's interface to the network, and an implementation that allows all traffic.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

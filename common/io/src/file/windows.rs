@@ -3,7 +3,7 @@
 //! The access control list (ACL) of a private file grants access only to the current user and the
 //! SYSTEM account and inherits nothing from the parent directory.
 //!
-//! When the process itself runs as SYSTEM, as a Windows service does, access is granted to the
+//! If the process runs as SYSTEM (for example, as a Windows service), access is granted to the
 //! owner of the parent directory instead of the current user. This matches how files created by
 //! root are handled on Unix.
 

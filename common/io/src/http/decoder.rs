@@ -1,8 +1,8 @@
 //! An incremental, sans-I/O parser for HTTP/1 responses.
 //!
-//! The body is consumed as it arrives. The parser uses the headers to find the end of the body
-//! regardless of the HTTP version, because some routers use chunked encoding in HTTP/1.0 responses,
-//! and others never close the connection.
+//! The body is consumed as it arrives. The parser always honors the headers that delimit the body,
+//! even in HTTP/1.0 responses. Some routers use chunked encoding with HTTP/1.0, and others never
+//! close the connection.
 
 use bytes::{Buf, Bytes, BytesMut};
 use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};

@@ -44,7 +44,7 @@ impl Address {
     ///
     /// # Errors
     /// Nobody listens at the port, or another program does.
-    #[allow(clippy::disallowed_methods, reason = "this connection stays on the machine")]
+    #[allow(clippy::disallowed_methods, reason = "this is a loopback connection")]
     pub async fn connect(self) -> io::Result<Stream> {
         let mut stream = Stream::connect((Ipv4Addr::LOCALHOST, self.port)).await?;
         stream.set_nodelay(true)?;

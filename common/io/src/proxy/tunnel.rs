@@ -157,7 +157,9 @@ impl Proxy {
                 if status == 0 { Ok(()) } else { Err(self.login_refused()) }
             }
             ([SOCKS_VERSION, _], _) => Err(self.login_refused()),
-            _ => Err(io::Error::other("the response is not SOCKS5; check the scheme of the proxy URL")),
+            _ => Err(io::Error::other(
+                "received an invalid SOCKS5 response; check the scheme of the proxy URL",
+            )),
         }
     }
 
@@ -174,7 +176,8 @@ impl Proxy {
 
 /// Reads a response's head byte by byte, because what follows belongs to the tunnel.
 async fn read_status(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<u16> {
-    let not_http = || io::Error::other("the response is not HTTP; check the scheme of the proxy URL");
+    let not_http =
+        || io::Error::other("received an invalid HTTP response; check the scheme of the proxy URL");
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") && !head.ends_with(b"\n\n") {
         head.push(stream.read_u8().await.ok().filter(|_| head.len() < MAX_HEAD_LEN).ok_or_else(not_http)?);

@@ -1,5 +1,4 @@
-//! The attributes that the server attests for a node, and the permit that lists what two nodes are
-//! allowed to do with each other.
+//! Server-verified node attributes, and the permissions that apply between two nodes.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;

@@ -1,4 +1,4 @@
-//! Defines and validates the document in which an operator writes access rules.
+//! The format of the access rules document, and its validation.
 
 use std::collections::BTreeSet;
 
@@ -107,8 +107,8 @@ impl Document {
         if at_peers.iter().map(|action| action.len() + r#""","#.len()).sum::<usize>() > MAX_PEER_ACTION_BYTES
         {
             let reason = format!(
-                "the actions in rules that have a `to` field exceed {MAX_PEER_ACTION_BYTES} bytes in total \
-                 (not counting duplicates); combine some of them using a trailing *"
+                "the peer actions (those in rules with a `to` field) exceed {MAX_PEER_ACTION_BYTES} bytes \
+                 in total (not counting duplicates); use a trailing * to combine similar actions"
             );
             return Err(DocumentError::new("rules", reason));
         }

@@ -177,7 +177,7 @@ impl Rules {
 
     fn run_test(&self, place: &str, test: &Test) -> Result<(), DocumentError> {
         if test.allow.is_empty() && test.deny.is_empty() {
-            return Err(DocumentError::new(place, "expected `allow` or `deny`"));
+            return Err(DocumentError::new(place, "a test must specify `allow` or `deny`"));
         }
         let subject = |side: &str, node: &TestNode| {
             Attributes::new(node.owner.clone(), node.tags.clone())

@@ -2,9 +2,8 @@
 //! to a client's local copy.
 //!
 //! Every change to a block's metadata is assigned a monotonically increasing [`Version`], and a
-//! client requests the changes since the last version that it has seen. If the server can no longer
-//! list those changes, the two sides compare digests of hash ranges, so that only the differences
-//! have to be transferred.
+//! client requests all changes since the last version it saw. If the server no longer has that
+//! history, the two sides compare digests of hash ranges and transfer only the ranges that differ.
 //!
 //! [`MetadataCopy`] and [`TemperatureCopy`] implement the client side.
 

@@ -1,9 +1,9 @@
 //! Reconciles the set of blocks that a node actually stores with the set recorded in the directory.
 //!
-//! The node sends a [`Question`] containing a sketch of its blocks in a range of hashes, and the
-//! server responds with the differences. If the sketch is too small for the differences to be
-//! decoded, the server estimates how many there are instead. The node then retries with a larger
-//! sketch or splits the range.
+//! The node sends a [`Question`] containing a sketch (a compact summary) of its blocks within a
+//! hash range, and the server responds with the differences. If the sketch is too small for the
+//! differences to be decoded, the server estimates how many there are instead. The node then
+//! retries with a larger sketch or splits the range.
 //!
 //! [`Comparison`] implements the node's side, and [`Question::compare`] implements the server's
 //! side.

@@ -1,5 +1,4 @@
-//! The write operations that nodes and operators can request on logs and mailboxes, and their
-//! validation.
+//! Write operations on logs and mailboxes, and their validation.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

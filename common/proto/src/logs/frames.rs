@@ -4,8 +4,8 @@
 //! split into short messages, so that each side keeps receiving traffic while a large value is
 //! transferred over a slow network.
 //!
-//! An empty message is a ping. The server responds with an empty message whenever it receives a
-//! ping or any other message that does not complete a request.
+//! An empty message is a ping. The server replies to each ping with an empty message. It
+//! acknowledges each chunk of an incomplete request in the same way.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use serde::Serialize;
@@ -33,8 +33,9 @@ impl Encoder {
     pub fn push<T: Serialize>(&mut self, value: &T) {
         let start = self.0.len();
         self.0.extend_from_slice(&[0; PREFIX_LEN]);
-        #[allow(clippy::expect_used, reason = "the wire types have no part that postcard refuses")]
-        let mut all = postcard::to_extend(value, std::mem::take(&mut self.0)).expect("a value serialises");
+        #[allow(clippy::expect_used, reason = "postcard supports all of the wire types")]
+        let mut all =
+            postcard::to_extend(value, std::mem::take(&mut self.0)).expect("wire types always serialize");
         let len = (all.len() - start - PREFIX_LEN) as u32;
         all[start..start + PREFIX_LEN].copy_from_slice(&len.to_le_bytes());
         self.0 = all;

@@ -34,8 +34,8 @@ pub enum Refusal {
     /// Either the log was deleted and recreated, or a restore or recovery replaced its history.
     /// Read it again from the beginning.
     #[error(
-        "the log was recreated, or its history was replaced by a restore or recovery; read it again from the \
-         beginning"
+        "the log was recreated, or its history was replaced during a restore or recovery; read the log \
+         again from the beginning"
     )]
     Replaced,
     /// The requested entry number is past the end of the log.
@@ -85,18 +85,18 @@ pub enum Limit {
     /// The maximum size of a mailbox, in bytes. A mailbox holds the kept messages for one member
     /// and one message name.
     #[error(
-        "the member's mailbox for this message name is full (limit {0} bytes); wait for messages to be \
-         received or to expire"
+        "the member's mailbox for this message name is full (limit {0} bytes); wait until some messages \
+         are delivered or expire"
     )]
     Mailbox(u64),
     /// The maximum total size of the kept messages for one member, in bytes.
     #[error(
-        "the member's mailboxes are full (limit {0} bytes in total); wait for messages to be received or to \
-         expire"
+        "the member's mailboxes are full (limit {0} bytes in total); wait until some messages are \
+         delivered or expire"
     )]
     Member(u64),
     /// The maximum number of distinct message names that can be stored for one member.
-    #[error("the member's stored messages use too many different message names (limit {0}); use fewer names")]
+    #[error("the member has too many mailboxes (limit {0}, one per message name); use fewer message names")]
     Names(u64),
     /// The maximum total size of all logs and kept messages in the cluster, in bytes.
     #[error(
@@ -116,9 +116,6 @@ pub enum Limit {
     #[error("this node has too many open readers (limit {0}); drop unused readers")]
     Readers(u64),
     /// The server's disk is nearly full.
-    #[error(
-        "the server's disk is nearly full; free up space, or copy the logs that you need elsewhere and then \
-         delete them"
-    )]
+    #[error("the server's disk is nearly full; free up space, or back up some logs and then delete them")]
     Disk,
 }

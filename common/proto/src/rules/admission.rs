@@ -1,4 +1,4 @@
-//! The decision table that determines whether a node is admitted, and with which class.
+//! The decision table that determines whether a node is admitted and which network class it gets.
 
 use super::{Discovery, fits};
 use crate::addr::AddressClass;

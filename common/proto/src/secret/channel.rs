@@ -12,8 +12,8 @@
 //! * The HMAC key is derived from both the secret and the cluster name, which ensures that both
 //!   sides agree on the cluster. The node does not reveal its name or public key until the server
 //!   has been authenticated.
-//! * The server only sends its proof after it has received a valid one, so an unauthenticated
-//!   client learns nothing from it.
+//! * The server sends its proof only after verifying the node's, so an unauthenticated client
+//!   learns nothing about the secret.
 //! * A node sends its proof to any server that it connects to, so an attacker who impersonates the
 //!   server can run an offline guessing attack on the secret. Such an attack is infeasible against
 //!   256 random bits, but can succeed against a human-chosen passphrase.

@@ -1,8 +1,8 @@
 //! Control messages for leases and decisions.
 //!
 //! A *lease* is a named lock that at most one node in a cluster can hold at a time. It expires
-//! unless it is renewed within its TTL, which is measured from the last renewal that the server
-//! stored. A *decision* is a write-once value: the first value written under a name wins.
+//! unless it is renewed within its TTL, counted from the last renewal the server committed. A
+//! *decision* is a write-once value: the first value written under a name wins.
 //!
 //! Both use the same messages. A node sends a [`LeaseRequest`] and receives a [`LeaseAnswer`] with
 //! the same request number.

@@ -1,4 +1,4 @@
-//! The list of services (offers) that a node provides to its peers.
+//! The list of services that a node offers to its peers.
 //!
 //! A node reports this list to its server, which displays it to the operator.
 

@@ -1,11 +1,11 @@
 //! URL paths and limits for running the control channel over HTTP long polling (RFC 6202).
 //!
 //! Long polling is the fallback for networks that block or break WebSockets. It carries the same
-//! messages, but wraps each one in a JSON string to preserve its exact text, which the join
-//! handshake signs.
+//! messages, but wraps each one in a JSON string. This preserves the exact bytes, which the
+//! handshake signatures depend on.
 //!
-//! Each side numbers its messages starting from 0, so every request except the first can be retried
-//! without losing or duplicating a message.
+//! Each side numbers its messages starting from 0. Once the initial request has succeeded, any
+//! later request can be retried without losing or duplicating messages.
 
 use super::MAX_FRAME_BYTES;
 

@@ -1,6 +1,6 @@
 //! The status report that a member of the cluster layer (`meetpoint-cluster`) sends to its server.
 //!
-//! The report describes the health of the other members and the sender's own workload.
+//! The report describes the health of the other members and the sender's load.
 
 use serde::{Deserialize, Serialize};
 

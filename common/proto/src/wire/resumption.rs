@@ -1,9 +1,9 @@
 //! Messages for resuming a member's session after a leader change.
 //!
-//! For each node that is connected through a follower, the leader gives that follower a
-//! [`PresenceRecord`]. The follower hands these records to the next leader, which sends each node a
-//! [`Resumption`]. No signature is required, because the node has already proven ownership of its
-//! key on this connection.
+//! The leader gives each follower a [`PresenceRecord`] for every node connected through that
+//! follower. After a leader change, the follower passes the records to the new leader, which sends
+//! each node a [`Resumption`]. No signature is required, because the node has already proven
+//! ownership of its key on this connection.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,5 +1,5 @@
-//! Control messages for rooms, which are named groups of nodes that are notified when others enter
-//! or leave.
+//! Control messages for rooms. A room is a named group of nodes, and everyone in it is notified
+//! when a node enters or leaves.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Portable socket I/O for Windows and macOS, using one system call per datagram.
 //!
-//! It does not receive ICMP errors about relayed datagrams, control fragmentation, or select the
-//! source address on a wildcard socket. The relay only supports these features on Linux, the one
-//! platform that exposes the necessary APIs to unprivileged processes.
+//! This implementation cannot receive ICMP errors for relayed datagrams, control fragmentation, or
+//! select the source address on a wildcard socket. These features are Linux-only, because other
+//! platforms do not expose the necessary APIs to unprivileged processes.
 
 use std::collections::HashMap;
 use std::io;

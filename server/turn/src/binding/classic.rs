@@ -1,13 +1,14 @@
 //! Responds to classic STUN Binding requests (RFC 3489, published in 2003), which have no magic
 //! cookie.
 //!
-//! Asterisk, SIP phones and the `stun` tool in Debian's `stun-client` package still send them.
+//! These requests are still used by Asterisk, SIP phones and the `stun` tool in Debian's
+//! `stun-client` package.
 //!
-//! As RFC 5389, section 12.2 requires, the response echoes the 128 bits that take the place of the
-//! cookie and transaction ID, and reports the mapped address without XOR encoding. If the server
-//! has alternate addresses, the response also includes the attributes that these clients use to
-//! discover their NAT's filtering behavior (RFC 3489, sections 10.1 and 11.2). RESPONSE-ADDRESS is
-//! not supported, because it would let a client direct responses at third parties.
+//! As required by RFC 5389, section 12.2, the response echoes the 128 bits that take the place of
+//! the cookie and transaction ID, and reports the mapped address without XOR encoding. If the
+//! server has alternate addresses, the response also includes the attributes that these clients use
+//! to discover their NAT's filtering behavior (RFC 3489, sections 10.1 and 11.2). RESPONSE-ADDRESS
+//! is not supported, because it would let a client direct responses at third parties.
 
 use std::time::Instant;
 

@@ -2,8 +2,8 @@
 //!
 //! The request is validated and counted against the quotas, and the allocation is inserted into the
 //! table. The response is usually deferred until the I/O layer has opened the relay sockets or
-//! another shard has handed over a reserved port. The exception is a request for a port that is
-//! already reserved on this shard, which is answered immediately.
+//! another shard has handed over a reserved port. If the port is already reserved on this shard
+//! (worker thread), the response is sent immediately.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -38,7 +38,7 @@ const RESERVE_BIT: u8 = 0x80;
 impl StunServer {
     /// Called when a relay socket has been opened. Sends the Allocate response once all of the
     /// allocation's sockets are open.
-    pub(crate) fn relay_opened(&mut self, now: Instant, id: RelayId) {
+    pub(crate) fn handle_relay_opened(&mut self, now: Instant, id: RelayId) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(key) = relay.opened(now, id, &mut self.random) {
             self.respond_to_allocate(key);
@@ -47,7 +47,7 @@ impl StunServer {
 
     /// Called when a relay socket could not be opened. Rejects the Allocate request if there is no
     /// other port to try.
-    pub(crate) fn relay_failed(&mut self, now: Instant, id: RelayId, is_port_taken: bool) {
+    pub(crate) fn handle_relay_failed(&mut self, now: Instant, id: RelayId, is_port_taken: bool) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(allocation) = relay.failed(now, id, is_port_taken, &mut self.random) {
             self.reject_out_of_ports(&allocation);
@@ -56,7 +56,7 @@ impl StunServer {
 
     /// Called when the process runs out of file descriptors while opening a relay socket. Rejects
     /// the Allocate request if no other allocation can be evicted.
-    pub(crate) fn out_of_descriptors(&mut self, now: Instant, id: RelayId) {
+    pub(crate) fn handle_out_of_descriptors(&mut self, now: Instant, id: RelayId) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(allocation) = relay.out_of_descriptors(now, id) {
             self.reject_out_of_ports(&allocation);
@@ -73,12 +73,12 @@ impl StunServer {
 
     /// Rejects a pending Allocate request because no port is available.
     fn reject_out_of_ports(&mut self, allocation: &Allocation) {
-        self.refused(Quota::Ports, allocation.credential.user(), allocation.tuple.client);
+        self.record_quota_refusal(Quota::Ports, allocation.credential.user(), allocation.tuple.client);
         self.reject_allocate(allocation, Quota::Ports.error());
     }
 
     /// Counts a request that exceeded a quota and records its user and source address.
-    pub(super) fn refused(&mut self, quota: Quota, user: &str, source: SocketAddr) {
+    pub(super) fn record_quota_refusal(&mut self, quota: Quota, user: &str, source: SocketAddr) {
         self.counters.relay.refused.count(quota);
         self.last_refusal = Some(QuotaRefusal { quota, user: user.to_owned(), source });
     }
@@ -116,7 +116,8 @@ impl StunServer {
 
 /// The ports that an Allocate request asks for.
 enum RequestedPorts {
-    /// Ports from the pool. `address_error` reports a requested family that is unavailable.
+    /// New ports from the pool. `address_error` is set if one of the requested address families is
+    /// unavailable.
     New { wanted: WantedPorts, address_error: Option<(Family, TurnError)> },
     /// The port that was reserved under this RESERVATION-TOKEN.
     Reserved([u8; 8]),
@@ -196,8 +197,8 @@ impl AllocationTable {
 
     /// Locates the port that was reserved under `token`.
     ///
-    /// The token's first byte identifies the shard. If that is another shard, the reservation
-    /// cannot be verified here.
+    /// The token's first byte identifies the shard. A reservation on another shard is returned
+    /// unverified, because only that shard can check it.
     fn find_reserved(&self, token: [u8; 8], user: &str) -> Result<ReservationOwner, TurnError> {
         let shard = ShardId(token[0]);
         if shard == self.shard {

@@ -1,7 +1,7 @@
 //! The relay's data path, which forwards packets between clients and peers.
 //!
-//! A packet takes one of three paths: client to peer, peer to client, or client to client. The last
-//! applies when both ends are clients of this server, and it bypasses the relay sockets.
+//! A packet takes one of three paths: client to peer, peer to client, or client to client.
+//! Client-to-client packets stay inside this server and bypass the relay sockets.
 //!
 //! Each entry point checks permissions and rate limits and returns a [`Relay`] that tells the I/O
 //! layer where to send the packet. If the packet is dropped, the entry point increments the
@@ -105,8 +105,7 @@ impl AllocationTable {
             return drop_packet(&mut counters.dropped.malformed);
         };
 
-        // A client may set DONT-FRAGMENT for any peer. The attribute is ignored where it does not
-        // apply.
+        // Ignore DONT-FRAGMENT if it does not apply to this peer.
         let applies = |allocation: &Allocation| allocation.obeys_dont_fragment(peer);
         let dont_fragment = dont_fragment && self.slab.get(key).is_some_and(applies);
 
@@ -162,7 +161,7 @@ impl AllocationTable {
             Some(shard) if shard != self.shard => {
                 Some(Relay::ToShard { shard, from, holder, to: peer, payload })
             }
-            _ => self.inside(now, (from, holder), peer, payload, counters),
+            _ => self.relay_between_clients(now, (from, holder), peer, payload, counters),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Support for guests: other services that share this relay.
+//! Multi-tenancy support, which lets other services (*guests*) share this relay.
 //!
 //! Each guest has its own secret ([`crate::Secret::for_guest`]). Its allocations, byte counts and
 //! restrictions are tracked separately from those of other guests and of the service that owns the

@@ -2,10 +2,10 @@
 //! *introducing* two nodes to each other.
 //!
 //! Nodes from different clusters can share a server but must not be able to reach each other
-//! through it. TURN permissions cannot enforce this, because each client installs its own. A packet
-//! between two of this server's relayed addresses therefore requires an introduction if either
-//! address belongs to a node. Clients with operator-issued credentials only need permissions, as in
-//! standard TURN.
+//! through it. TURN permissions cannot enforce this, because each client installs its own. Instead,
+//! when a packet travels between two allocations on this server and either belongs to a node, the
+//! relay requires an introduction. Clients with operator-issued credentials only need permissions,
+//! as in standard TURN.
 //!
 //! An introduction is valid until the expiry time set by the broker, or until either node's session
 //! ends. Expired introductions are ignored and get pruned when the next introduction is added, so

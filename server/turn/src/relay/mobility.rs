@@ -17,8 +17,8 @@
 //!
 //! The new address may belong to a different shard. In that case, the new shard sends a [`Follow`]
 //! message to the shard named in the ticket and keeps no state while it waits. The old shard either
-//! hands over the allocation and its sockets or returns an error. If a message is lost, the worst
-//! case is that the allocation is lost with it and the client creates a new one.
+//! hands over the allocation and its sockets or returns an error. If a message between the shards
+//! is dropped, the allocation may be lost, in which case the client has to create a new one.
 //!
 //! Mobility is not available over TCP or TLS, where an allocation is deleted when its connection
 //! closes. Requesting it on those transports returns error 405.
@@ -152,7 +152,11 @@ impl StunServer {
         let shard = follow.by;
         if let Err((follow, denial)) = relay.hand_over_allocation(now, follow) {
             if let Denial::Quota(quota) = denial {
-                self.refused(quota, follow.refresher.credential.user(), follow.bearer.tuple.client);
+                self.record_quota_refusal(
+                    quota,
+                    follow.refresher.credential.user(),
+                    follow.bearer.tuple.client,
+                );
             }
             self.push(Output::ToShard { shard, message: ShardMessage(ToShard::Stayed { follow, denial }) });
         }

@@ -4,8 +4,7 @@
 //! The state machine still makes all decisions. When it sees traffic on a channel, it requests an
 //! [`Offload`] and grants an [`Allowance`], which is a short-lived byte budget charged to all rate
 //! limits in advance. The driver periodically reports how much it has relayed and receives a new
-//! allowance. Any packet may still reach the state machine, which relays it as if the channel were
-//! not offloaded.
+//! allowance. The driver can still pass any packet to the state machine, which relays it normally.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -1,14 +1,14 @@
 //! Decides which addresses clients may use as peers.
 //!
-//! An unrestricted relay could be used to bypass any firewall that trusts the server's address.
-//! Addresses that are not globally routable, and this host's own addresses, are therefore forbidden
-//! unless the operator allows them. Addresses are normalized with [`addr::canonical`] first,
-//! because known bypasses of such rules work by writing a forbidden address in an alternative
-//! notation.
+//! An unrestricted relay could be used to bypass any firewall that trusts the server's address. By
+//! default, the relay therefore blocks this host's own addresses and all addresses that are not
+//! globally routable. Addresses are normalized with [`addr::canonical`] first, because known
+//! bypasses of such rules work by writing a forbidden address in an alternative notation.
 //!
 //! The relay's own IP address is a special case. It hosts the relayed addresses of other clients,
-//! so clients must be able to create a permission for it. All other ports on that IP address, where
-//! a media server might be listening, are subject to the same rules as this host's own addresses.
+//! so clients must be able to create a permission for it. However, other services such as a media
+//! server may listen on the same IP address, so ports that are not relay ports are treated like the
+//! host's other addresses.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -4,8 +4,8 @@
 //! how clients are distributed across shards. Free ports are stored in a bitmap of 64-bit words. A
 //! search for a free port reads at most 1,024 words, even if only one port is left.
 //!
-//! If a port cannot be opened because another process is using it, it is set aside so that later
-//! allocations skip it. It becomes available again after [`RETRY_NS`].
+//! If a port cannot be opened because another process is using it, the pool skips that port for
+//! [`RETRY_NS`] before trying it again.
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -110,7 +110,7 @@ impl StunServer {
             }
             Denial::Error(error) => self.fail(request, Some(login), Failure::Turn(error)),
             Denial::Quota(quota) => {
-                self.refused(quota, login.credential().user(), request.tuple.client);
+                self.record_quota_refusal(quota, login.credential().user(), request.tuple.client);
                 self.fail(request, Some(login), Failure::Turn(quota.error()));
             }
         }

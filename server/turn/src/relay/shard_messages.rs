@@ -2,9 +2,9 @@
 //!
 //! A client can reserve a port with one Allocate request and claim it with a second (RFC 8656,
 //! section 7.2). The second request comes from a different source port, so it often arrives at a
-//! different shard. That shard uses the first byte of the reservation token to find the shard that
-//! holds the port, and sends it a claim. If both requests came from the same user, the holding
-//! shard hands over the socket and the claiming shard responds to the client.
+//! different shard. The receiving shard identifies the port's owner from the first byte of the
+//! reservation token and sends that shard a *claim*. If both requests came from the same user, the
+//! owner hands over the socket, and the receiving shard responds to the client.
 //!
 //! While the claim is pending, the allocation exists without a port and counts toward the client's
 //! quotas. If the claim is rejected, or times out because a message was lost, the client gets
@@ -93,7 +93,7 @@ impl StunServer {
         to: SocketAddr,
         payload: &'a [u8],
     ) -> Option<Relay<'a>> {
-        self.relay.as_mut()?.inside(now, (from, holder), to, payload, &mut self.counters.relay)
+        self.relay.as_mut()?.relay_between_clients(now, (from, holder), to, payload, &mut self.counters.relay)
     }
 
     /// Takes the socket that came with the message of an [`Output::HandOver`]. Returns the id for it, or `None` if it has to be

@@ -29,13 +29,13 @@ pub(super) struct Sums {
 
 impl StunServer {
     /// Returns the bytes that were relayed since the last call, except for guests, nodes and usernames without a user.
-    #[must_use = "the bytes are reported only once"]
+    #[must_use = "the returned byte counts are not reported again"]
     pub fn take_usage(&mut self, now: Instant) -> Usage {
         self.take_usage_of(now, None)
     }
 
     /// Like [`Self::take_usage`], for the users of a guest if one is given.
-    #[must_use = "the bytes are reported only once"]
+    #[must_use = "the returned byte counts are not reported again"]
     pub fn take_usage_of(&mut self, now: Instant, guest: Option<SecretId>) -> Usage {
         // An allocation misses new restrictions while it moves between shards.
         self.enforce_restrictions(now);

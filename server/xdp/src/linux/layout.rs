@@ -1,5 +1,5 @@
 //! Data structures that are shared with `bpf/relay.c` and must match its memory layout exactly.
-#![expect(unsafe_code, reason = "the kernel reads these structures as bytes, and writes to the slots")]
+#![expect(unsafe_code, reason = "these structures are shared with the kernel as raw memory")]
 
 use std::ffi::c_void;
 use std::net::{IpAddr, SocketAddr};

@@ -3,8 +3,8 @@
 //! `sendmmsg` sends many datagrams in one system call. With GSO, datagrams to the same destination
 //! are passed as a single buffer, which the kernel splits into segments of equal size.
 //!
-//! Relaying a packet is dominated by kernel time, most of which is fixed overhead for each system
-//! call and each pass through the IP stack, not per-byte cost. To amortize this overhead, datagrams
+//! Most of the time it takes to relay a packet is spent in the kernel, and most of that is fixed
+//! overhead per system call and per pass through the IP stack. To amortize this overhead, datagrams
 //! that were received together are sent together, sorted by destination. The order of datagrams to
 //! the same destination is preserved.
 //!
