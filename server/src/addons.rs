@@ -1,8 +1,8 @@
 //! Declares the add-ons and the hooks that the core uses to call them.
 //!
 //! Each add-on lives in its own directory and is enabled by a Cargo feature of the same name. An
-//! add-on may depend on any part of the core, but not on another add-on. The core only accesses
-//! add-ons through this file and [`absent`]. Migrations, API error codes and audit actions are the
+//! add-on may depend on any part of the core, but not on another add-on. The core accesses add-ons
+//! only through this file and [`absent`]. Migrations, API error codes and audit actions are the
 //! same regardless of the enabled features, so any build can open any registry.
 #![cfg_attr(
     not(feature = "replication"),

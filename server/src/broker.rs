@@ -1,13 +1,13 @@
-//! Runs the broker, which is the state machine that admits nodes and introduces them to each other.
+//! Runs the broker, the state machine that admits nodes and introduces them to each other.
 //!
 //! A single task owns the broker, and all other tasks communicate with it over bounded channels.
-//! The task's event loop never waits for the registry, a socket or a slow node. Registry requests
-//! run in separate tasks (see [`registry`]), and each node has a bounded queue of outgoing
-//! messages. A node is disconnected if its queue fills up.
+//! The task's event loop never waits for the registry (the server's database), a socket or a slow
+//! node. Registry requests run in separate tasks (see [`registry`]), and each node has a bounded
+//! queue of outgoing messages. A node is disconnected if its queue fills up.
 //!
-//! Changes to the registry arrive through the same queue as messages from nodes. This guarantees
-//! that once an operator's request has returned, the change applies to every node that connects
-//! afterward.
+//! Changes to the registry arrive through the same queue as messages from nodes. As a result, once
+//! an operator's API call has returned, the change is guaranteed to apply to every node that
+//! connects afterward.
 
 mod events;
 mod limiters;
@@ -56,12 +56,12 @@ const MAX_PENDING_RESPONSES: usize = 256;
 /// timer.
 const PAIR_LIFETIME: Duration = Duration::from_secs(CERTIFICATE_LIFETIME_S);
 
-/// The number of rejected joins that may be written to the audit log in a burst. A limit is needed
-/// because unauthenticated clients can cause these entries. When entries are dropped, the next one
-/// to be written records how many.
+/// The burst limit for audit log entries about rejected joins. A limit is needed because
+/// unauthenticated clients can trigger these entries. If any are dropped, the next entry includes
+/// the number that were dropped.
 const AUDITED_REFUSAL_BURST: u32 = 20;
-/// The minimum interval between such entries once the burst is used up. This limits them to about
-/// 400 KB per day.
+/// The minimum interval between audit log entries about rejected joins once the burst is used up.
+/// This caps their total size at about 400 KB per day.
 const AUDITED_REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The sending side of a control connection.
@@ -98,13 +98,13 @@ pub(crate) struct BrokerTask {
     response_sender: mpsc::Sender<RegistryResponse>,
     connections: BTreeMap<ConnId, Outbound>,
     /// The joins that the registry is currently processing. The joining nodes must not be deleted
-    /// in the meantime. Each value buffers the broker inputs that have arrived for that node since
-    /// its join started. They are replayed after the registry responds.
+    /// in the meantime. Broker inputs that arrive for a node during its join are buffered here and
+    /// replayed after the registry responds.
     joining: BTreeMap<(ClusterName, NodeId, ConnId), Vec<Input>>,
     /// Rate limits the audit log entries for rejected joins.
     audited_rejections: TokenBucket,
-    /// Rate limits the log messages for invalid proofs of a cluster secret.
-    logged_secrets: TokenBucket,
+    /// Rate limits log messages about cluster secret mismatches.
+    secret_mismatch_logs: TokenBucket,
     limiters: Limiters,
     lookups: Lookups,
     meetings: Meetings,
@@ -138,7 +138,7 @@ impl BrokerTask {
             connections: BTreeMap::new(),
             joining: BTreeMap::new(),
             audited_rejections: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
-            logged_secrets: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
+            secret_mismatch_logs: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
             limiters: Limiters::new(access),
             lookups: Lookups::default(),
             meetings: Meetings::default(),
@@ -153,7 +153,7 @@ impl BrokerTask {
 
     /// Sets the relay addresses that are advertised to nodes. This must be called before
     /// [`Self::run`].
-    pub(crate) fn relay(&mut self, access: RelayAccess) {
+    pub(crate) fn set_relay(&mut self, access: RelayAccess) {
         self.broker.handle(Instant::now(), Input::Relay(access));
     }
 
@@ -303,9 +303,9 @@ impl BrokerTask {
                 }
             }
             Input::Cluster(config) => {
-                // Refresh the seeds before the change, so that members receive both updates
-                // together. Refresh them again afterward, because a new cluster does not exist
-                // until the change is applied.
+                // Refresh the seeds first so that members receive the new seeds and the new
+                // configuration together. Refresh them again afterward in case the cluster is new,
+                // since the broker did not know about it the first time.
                 let name = config.name.clone();
                 self.refresh_seeds(&name);
                 self.broker.handle(Instant::now(), input);
@@ -380,7 +380,7 @@ impl BrokerTask {
                 Output::Unpair { cluster, presences } => {
                     self.notify_relays(&cluster, StunRequest::unpaired(presences));
                 }
-                // This fails on a standalone server, where no control link is subscribed.
+                // Sending fails on a standalone server, which has no subscribers.
                 Output::Awaited { node } => {
                     let _ = self.awaited.send(node);
                 }
@@ -404,7 +404,7 @@ impl BrokerTask {
 
     /// Fills in the parts of an outgoing message that the broker does not know.
     fn complete_message(&mut self, conn: ConnId, message: &mut ServerMessage) {
-        self.authorize(conn, message);
+        self.add_relay_details(conn, message);
 
         match message {
             ServerMessage::Cluster { .. } => self.send_seeds(conn),

@@ -2,7 +2,7 @@
 //! channel.
 //!
 //! Handlers only extract parameters, authorize the request and convert the result into a response.
-//! They contain no SQL or business logic, which belong in the service layer and the broker. The
+//! They contain no SQL, and they leave business logic to the service layer and the broker. The
 //! router and the OpenAPI specification are generated from the same list of routes.
 
 pub(crate) mod api;

@@ -8,12 +8,11 @@
 //! To run a server, parse the command-line flags into [`ServeArgs`] and call
 //! [`ServeArgs::validate`] to get a [`ServeConfig`]. Then call [`Server::bind`] to bind the sockets
 //! and open the data directory, and [`Server::run`] to start serving. These two methods return
-//! boxed futures, because the body of an `async fn` would be compiled again in every crate that
-//! calls it.
+//! boxed futures because an `async fn` would be recompiled in every crate that calls it.
 //!
 //! # Features
 //!
-//! All features are enabled by default. With none of them enabled, the server still provides
+//! All features are enabled by default. Even with all of them disabled, the server still provides
 //! rendezvous, STUN, TURN, the registry and the REST API.
 //!
 //! * `blocks`: a directory that tracks which nodes store which blocks of data.
@@ -25,8 +24,8 @@
 //!
 //! # Modules
 //!
-//! Each module may only depend on the modules listed above it, except that the core calls the hooks
-//! in `addons`. A test in `tests/workspace` enforces this order.
+//! Each module may depend only on the modules listed above it. The one exception is that the core
+//! calls the hooks in `addons`. A test in `tests/workspace` enforces this order.
 //!
 //! * `util`: the clock, randomness, pagination and other small utilities.
 //! * `types`: error codes, scopes, limits, warnings and other shared types.
@@ -48,8 +47,8 @@
 //! Tasks communicate over bounded channels. If any task exits unexpectedly, the server shuts down
 //! with an error.
 //!
-//! Decisions about nodes are intentionally left to the broker and rules crates. Terminal output and
-//! signal handling are left to the binary.
+//! Policy decisions about nodes are intentionally left to the broker and rules crates. Terminal
+//! output and signal handling are left to the binary.
 #![cfg_attr(
     not(feature = "replication"),
     allow(

@@ -1,7 +1,7 @@
 //! Validates the configured seeds at startup and manages all seeds at runtime. A seed is an address
 //! that nodes use to reach a cluster's server.
 //!
-//! At startup, [`resolve`] looks up the seeds given with `--seed`. [`judge`] then determines the
+//! At startup, [`resolve`] looks up the seeds given with `--seed`. [`validate`] then determines the
 //! cluster's effective network type and which seed points to this server.
 //!
 //! The submodules do the work at runtime:
@@ -62,7 +62,7 @@ impl Resolved {
 }
 
 /// The addresses used to determine which seed points to this server.
-pub(crate) struct Here<'a> {
+pub(crate) struct LocalAddrs<'a> {
     /// The address of the HTTP listener.
     pub(crate) http: SocketAddr,
     pub(crate) external_ip: Option<IpAddr>,
@@ -77,7 +77,7 @@ pub(crate) struct Verdict {
     pub(crate) seeds: Vec<Judged>,
     /// The seed that points to this server, if any.
     pub(crate) own: Option<SeedName>,
-    /// Whether the address of this server's own seed belongs to a reverse proxy.
+    /// Whether this server's own seed points to a reverse proxy.
     pub(crate) is_proxied: bool,
     /// The addresses of this server's own seed.
     pub(crate) own_addrs: Vec<SocketAddr>,
@@ -110,18 +110,18 @@ fn default_seed(port: u16) -> Option<Resolved> {
 ///
 /// Returns a [`ConfigError`] that identifies the offending seed or flag if the configuration
 /// contradicts the cluster's network type or the actual addresses.
-pub(crate) fn judge(
+pub(crate) fn validate(
     kind: ClusterNetwork,
     config: &ServeConfig,
     seeds: &[Resolved],
-    here: &Here<'_>,
+    local: &LocalAddrs<'_>,
 ) -> Result<Verdict, ConfigError> {
     if config.seeds.is_empty() && kind == ClusterNetwork::Public {
         let reason = "no --seed was given".to_owned();
         return Err(ConfigError::Cluster { kind, code: Code::NoSeedInPublicCluster, reason });
     }
 
-    let own_by_address = find_own_seed(seeds, here);
+    let own_by_address = find_own_seed(seeds, local);
     // A load balancer's address does not belong to this machine, so it never matches a local
     // address. If there is only one seed and a trusted proxy is configured, assume that the seed is
     // this server.
@@ -130,7 +130,7 @@ pub(crate) fn judge(
         _ => None,
     };
     let own = own_by_address.or(proxied);
-    check_declaration(config.node_network_type, own, here)?;
+    check_declaration(config.node_network_type, own, local)?;
 
     let mut judged = Vec::with_capacity(seeds.len());
     for resolved in seeds {
@@ -145,8 +145,8 @@ pub(crate) fn judge(
     let effective = rules::effective(kind, &facts).map_err(|code| {
         // In a private cluster, blame the first public seed. Otherwise, blame the first private
         // seed.
-        let at_fault = judged.iter().find(|(_, facts, _)| facts.public == (kind == ClusterNetwork::Private));
-        match at_fault {
+        let offending = judged.iter().find(|(_, facts, _)| facts.public == (kind == ClusterNetwork::Private));
+        match offending {
             Some((resolved, ..)) => seed_error(resolved, code),
             None => ConfigError::Cluster { kind, code, reason: "check the configured seeds".to_owned() },
         }
@@ -178,7 +178,7 @@ pub(crate) fn judge(
 fn check_declaration(
     declared: Option<NetworkType>,
     own: Option<&Resolved>,
-    here: &Here<'_>,
+    local: &LocalAddrs<'_>,
 ) -> Result<(), ConfigError> {
     let Some(declared) = declared else { return Ok(()) };
 
@@ -190,13 +190,11 @@ fn check_declaration(
         return Ok(());
     }
 
-    // For a server that is not a seed, PUBLIC is rejected only if the machine has nothing but
-    // loopback addresses.
-    if declared == NetworkType::Public && class(here.machine) == AddressClass::Loopback {
+    // This server is not a seed, so accept PUBLIC as long as the machine has a non-loopback
+    // address.
+    if declared == NetworkType::Public && class(local.machine) == AddressClass::Loopback {
         let code = Code::DeclaredPublicButPrivate;
-        let reason = "this server is not one of the seeds, and none of its addresses match the declared \
-             network type"
-            .to_owned();
+        let reason = "this server is not one of the seeds and has only loopback addresses".to_owned();
         return Err(ConfigError::NodeNetworkType { declared, code, reason, is_final: false });
     }
 
@@ -208,12 +206,12 @@ fn seed_error(resolved: &Resolved, code: Code) -> ConfigError {
 }
 
 /// Finds the seed that points to this server's listener or to its external IP address.
-fn find_own_seed<'a>(seeds: &'a [Resolved], here: &Here<'_>) -> Option<&'a Resolved> {
-    let listening = listening_ips(here.http, here.machine);
-    let matches_port = |resolved: &Resolved| resolved.seed.port == here.http.port();
+fn find_own_seed<'a>(seeds: &'a [Resolved], local: &LocalAddrs<'_>) -> Option<&'a Resolved> {
+    let listening = listening_ips(local.http, local.machine);
+    let matches_port = |resolved: &Resolved| resolved.seed.port == local.http.port();
     let matches_listener = |resolved: &Resolved| resolved.ips.iter().any(|ip| listening.contains(ip));
     let matches_external =
-        |resolved: &Resolved| here.external_ip.is_some_and(|ip| resolved.ips.contains(&ip));
+        |resolved: &Resolved| local.external_ip.is_some_and(|ip| resolved.ips.contains(&ip));
 
     // As a last resort, ignore the port, because a router may forward a different external port to
     // this server.
@@ -253,10 +251,11 @@ mod tests {
             Some(Host::Ip(ip)) => Some(ip),
             _ => None,
         };
-        let here = Here { http: "0.0.0.0:8080".parse().unwrap(), external_ip: external, machine: &machine };
+        let local =
+            LocalAddrs { http: "0.0.0.0:8080".parse().unwrap(), external_ip: external, machine: &machine };
         let kind = config.cluster_network_type.unwrap_or(ClusterNetwork::Dynamic);
 
-        match (judge(kind, &config, &seeds, &here), expect) {
+        match (validate(kind, &config, &seeds, &local), expect) {
             (Ok(verdict), Ok((effective, own))) => {
                 assert_eq!(verdict.effective, effective, "{flags}");
                 assert_eq!(verdict.own.as_ref().map(SeedName::as_str), own, "{flags}");

@@ -99,7 +99,7 @@ pub(crate) enum StoreError {
     Missing(&'static str),
     #[error("this server is no longer the leader; the change may or may not have been applied")]
     NotLeading,
-    #[error("no leader is available because too few servers can reach each other")]
+    #[error("no leader is available because the servers have lost quorum")]
     NoLeader,
     #[error("the registry was modified by a newer Meetpoint version; upgrade this server")]
     Newer,

@@ -75,7 +75,7 @@ impl BrokerTask {
             }
             Event::Classified { cluster, node, class, evidence, observed, relayed, row } => {
                 let seen_as = observed.map(tracing::field::display);
-                info!(%cluster, %node, %class, %evidence, seen_as, relayed, row, "node network classified");
+                info!(%cluster, %node, %class, %evidence, seen_as, relayed, row, "classified node's network");
                 self.service.note_class(&cluster, node, (class, evidence, observed));
                 let judged =
                     events::Event::node_class(node, Found { class, evidence, relayed }, observed, row);
@@ -138,7 +138,7 @@ impl BrokerTask {
 
     /// Counts a refused proof of the cluster secret as a failed join, and logs it at a bounded rate.
     pub(super) fn secret_differs(&mut self, source: SocketAddr) {
-        if let Some(left_out) = self.logged_secrets.pass(Instant::now()) {
+        if let Some(left_out) = self.secret_mismatch_logs.pass(Instant::now()) {
             warn!(
                 source = %source.ip(),
                 left_out,

@@ -1,7 +1,7 @@
 //! Rate limiters for failed joins and for introductions (requests to connect to a peer).
 //!
-//! They live in the broker task because it is the only component that knows about both source
-//! addresses and connections.
+//! The limiters live in the broker task, the only component that sees both source addresses and
+//! connections.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;

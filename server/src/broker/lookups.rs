@@ -1,7 +1,7 @@
 //! Looks up a peer in the registry when the target of a connect request is offline.
 //!
 //! After a failover, thousands of requests can be waiting for a lookup at the same time. To handle
-//! this load, lookups that arrive while a query is running are batched into the next one.
+//! this load, lookups that arrive while a query is running are batched into the next query.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -65,7 +65,7 @@ impl BrokerTask {
             waiting.drain(..waiting.len().min(MAX_BATCH)).partition(|lookup| lookup.cluster == cluster);
         others.into_iter().rev().for_each(|lookup| waiting.push_front(lookup));
         let service = Arc::clone(&self.service);
-        self.ask(async move {
+        self.spawn_request(async move {
             let peers: Vec<&str> = batch.iter().map(|lookup| lookup.peer.as_str()).collect();
             let found = service.registered_ids(&cluster, &peers).await;
             RegistryResponse::Peers(batch, found)
@@ -95,7 +95,7 @@ impl BrokerTask {
     fn report_unknown(&self, lookup: Lookup) {
         let Some((conn, request)) = lookup.request else { return };
         let service = Arc::clone(&self.service);
-        self.ask(async move {
+        self.spawn_request(async move {
             let refusal = service.unknown_peer(&lookup.cluster, &lookup.peer).await;
             RegistryResponse::UnknownPeer { conn, request, refusal }
         });

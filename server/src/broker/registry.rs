@@ -1,6 +1,7 @@
-//! Runs the broker's requests to the registry for joins, renewals, credentials and leases.
+//! Runs registry (database) operations on behalf of the broker: joins, renewals, credentials and
+//! leases.
 //!
-//! Each request runs in a separate task, so the broker loop never waits for the database. The
+//! Each operation runs in a separate task, so the broker loop never waits for the database. The
 //! response is sent back to the loop through a channel and converted into an input for the broker.
 
 use std::net::IpAddr;
@@ -32,9 +33,9 @@ pub(super) enum RegistryResponse {
     /// The outcome of a member's request to renew its certificate.
     Renewal(ConnId, Result<Admission, ServiceError>),
     /// The outcome of a member's request to replace its pass (JWT).
-    NextPass(ConnId, Result<Admission, ServiceError>),
-    /// A STUN credential for a member of a cluster that has become effectively PUBLIC, or `None` if
-    /// it could not be issued.
+    PassRenewal(ConnId, Result<Admission, ServiceError>),
+    /// A STUN credential for a member, issued after the cluster's effective network type changed to
+    /// PUBLIC. `None` if the credential could not be issued.
     Credential(ConnId, Option<StunCredential>),
     /// The outcome of a lease change.
     Lease(Box<LeaseChange>, Result<LeaseChanged, ServiceError>),
@@ -52,10 +53,10 @@ pub(super) struct Join {
     result: Result<Admission, NotAdmitted>,
 }
 
-/// The reason why a node was not admitted.
+/// The reason a node was not admitted.
 enum NotAdmitted {
     /// The node is not registered, and too many joins from its source address have failed. Contains
-    /// the time until it may try again.
+    /// the retry delay.
     RateLimited(Duration),
     /// The registry rejected the join.
     Rejected(ServiceError),
@@ -64,10 +65,10 @@ enum NotAdmitted {
 impl BrokerTask {
     /// Spawns a task that submits a join to the registry.
     ///
-    /// After too many failed joins from a source address, only registered nodes may join from
-    /// there. The node's key has already been verified at this point, so registered nodes can
-    /// safely be exempted. This stops an attacker who is guessing tokens from locking out members
-    /// behind the same address.
+    /// After too many failed joins, a source address is blocked for all but registered nodes. The
+    /// node's key has already been verified at this point, so registered nodes can safely be
+    /// exempted. This stops an attacker who is guessing tokens from locking out members behind the
+    /// same address.
     pub(super) fn admit(&mut self, request: AdmitRequest) {
         let AdmitRequest { conn, node, source, ephemeral, .. } = request;
         let now = Instant::now();
@@ -87,7 +88,7 @@ impl BrokerTask {
         self.joining.insert((cluster.clone(), node, conn), Vec::new());
 
         let service = Arc::clone(&self.service);
-        self.ask(async move {
+        self.spawn_request(async move {
             let result = join(&service, request, penalty).await;
             RegistryResponse::Join(Join { conn, cluster, node, name, source, ephemeral, has_pass, result })
         });
@@ -96,7 +97,7 @@ impl BrokerTask {
     /// Asks the registry to renew a membership certificate.
     pub(super) fn renew(&self, conn: ConnId, presence: PresenceId, cluster: ClusterName, node: NodeId) {
         let service = Arc::clone(&self.service);
-        self.ask(async move {
+        self.spawn_request(async move {
             let result = service.renew(UnixMs::now(), &cluster, node, presence).await;
             RegistryResponse::Renewal(conn, result)
         });
@@ -112,16 +113,17 @@ impl BrokerTask {
         pass: Pass,
     ) {
         let service = Arc::clone(&self.service);
-        self.ask(async move {
+        self.spawn_request(async move {
             let result = service.renew_pass(UnixMs::now(), &cluster, node, presence, &pass).await;
-            RegistryResponse::NextPass(conn, result)
+            RegistryResponse::PassRenewal(conn, result)
         });
     }
 
-    /// Requests a STUN credential for a member of a cluster that has become effectively PUBLIC.
+    /// Requests a STUN credential for a member after the cluster's effective network type changes
+    /// to PUBLIC.
     pub(super) fn mint(&self, conn: ConnId, presence: PresenceId) {
         let service = Arc::clone(&self.service);
-        self.ask(async move {
+        self.spawn_request(async move {
             let now = UnixMs::now();
             let until_unix_s = now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S;
             let credential = service.mint_for_presence(now, &presence, until_unix_s).await;
@@ -135,14 +137,14 @@ impl BrokerTask {
     /// Asks the registry to apply a change to a lease.
     pub(super) fn change_lease(&self, change: Box<LeaseChange>) {
         let service = Arc::clone(&self.service);
-        self.ask(async move {
+        self.spawn_request(async move {
             let result = service.change_lease(&change).await;
             RegistryResponse::Lease(change, result)
         });
     }
 
     /// Runs a registry request in a new task and sends its response to the broker loop.
-    pub(super) fn ask(&self, request: impl Future<Output = RegistryResponse> + Send + 'static) {
+    pub(super) fn spawn_request(&self, request: impl Future<Output = RegistryResponse> + Send + 'static) {
         let responses = self.response_sender.clone();
         self.tasks.spawn(async move {
             // This only fails if the broker loop has stopped.
@@ -165,14 +167,14 @@ impl BrokerTask {
                 info!(conn = conn.0, %error, "failed to renew membership certificate");
                 Input::NotRenewed { conn, code: error.code() }
             }
-            RegistryResponse::NextPass(
+            RegistryResponse::PassRenewal(
                 conn,
                 Ok(Admission { not_after_unix_s, credential, attestation, .. }),
             ) => {
-                self.attest(conn, attestation);
+                self.send_attestation(conn, attestation);
                 Input::Renewed { conn, not_after_unix_s, credential }
             }
-            RegistryResponse::NextPass(conn, Err(error)) => {
+            RegistryResponse::PassRenewal(conn, Err(error)) => {
                 debug!(conn = conn.0, %error, "pass renewal rejected");
                 let refusal = match error.code() {
                     Code::Storage => Refusal::new(Code::Storage),
@@ -195,7 +197,7 @@ impl BrokerTask {
     }
 
     /// Gives the broker the node's attributes and the terms of its pass, if any.
-    fn attest(&mut self, conn: ConnId, attestation: Attestation) {
+    fn send_attestation(&mut self, conn: ConnId, attestation: Attestation) {
         if !attestation.is_empty() {
             let Attestation { attributes, pass } = attestation;
             self.broker.handle(
@@ -216,11 +218,10 @@ impl BrokerTask {
 
         let input = match result {
             Ok(Admission { not_after_unix_s, credential, session_token, given_name, attestation }) => {
-                self.attest(conn, attestation);
+                self.send_attestation(conn, attestation);
                 if (ephemeral || has_pass) && !self.connections.contains_key(&conn) {
-                    // A node that is ephemeral or has a pass is normally deleted when its session
-                    // ends. This one disconnected while the join was being stored, so it will never
-                    // have a session.
+                    // Ephemeral nodes and nodes with a pass are normally deleted when their session
+                    // ends. This node disconnected before its session started, so delete it now.
                     self.forget(&cluster, node);
                 }
                 Input::Admitted {
@@ -271,10 +272,11 @@ impl BrokerTask {
     fn describe_name_holder(&self, cluster: &ClusterName, name: &NodeName) -> Option<String> {
         let holder = self.broker.find(cluster, name.as_str())?;
         let since = holder.since.elapsed().as_secs();
-        Some(format!("the name {name} is in use by a node at {} that joined {since} s ago", holder.source))
+        Some(format!("the name {name} is in use by a node at {} (joined {since} s ago)", holder.source))
     }
 
-    /// Deletes an ephemeral node from the registry, unless it is back online or currently joining.
+    /// Deletes an ephemeral node from the registry. Does nothing if the node is back online or
+    /// currently joining.
     pub(super) fn forget(&self, cluster: &ClusterName, node: NodeId) {
         let first_key = (cluster.clone(), node, ConnId(0));
         let first_join = self.joining.range(first_key..).next();
@@ -306,8 +308,8 @@ async fn join(
     service.admit(UnixMs::now(), request).await.map_err(NotAdmitted::Rejected)
 }
 
-/// Removes lockouts for other owners from the inputs that arrived during a join. The inputs are
-/// processed in order, because one of them may change the node's owner.
+/// Filters the inputs that arrived during a join, dropping lockouts that do not apply to the node's
+/// owner. Order matters because an earlier input may change the owner.
 fn remove_unrelated_lockouts(inputs: &mut Vec<Input>, mut current_owner: Option<String>) {
     inputs.retain(|input| {
         if let Input::Attributes { attributes, .. } = input {

@@ -1,8 +1,8 @@
 //! Keeps the broker informed about seeds and adds seed details to the broker's outgoing messages.
 //!
 //! The broker is a state machine without I/O. This module feeds it the addresses collected by
-//! [`Sites`](crate::seeds::sites::Sites), and fills in message fields that the broker has no access
-//! to, such as the relay passwords for remote seeds.
+//! [`Sites`](crate::seeds::sites::Sites), and fills in message fields that the broker cannot
+//! supply, such as the relay passwords for remote seeds.
 
 use std::time::Instant;
 
@@ -55,7 +55,7 @@ impl BrokerTask {
 
     /// Completes a message that lists STUN servers or relays by adding the passwords for linked
     /// seeds and the HTTP addresses of the relays. Other messages are left unchanged.
-    pub(super) fn authorize(&self, conn: ConnId, message: &mut ServerMessage) {
+    pub(super) fn add_relay_details(&self, conn: ConnId, message: &mut ServerMessage) {
         let access = match message {
             ServerMessage::Welcome(welcome) => &mut welcome.stun,
             ServerMessage::Resumed(resumption) => &mut resumption.stun,
@@ -93,8 +93,8 @@ impl BrokerTask {
 
     /// Adds the cluster's approved seeds to a `Welcome` message.
     ///
-    /// The list is omitted if it has only one entry. That entry would be this server, possibly at
-    /// an address the node cannot reach.
+    /// If there is only one seed, the list is omitted. That seed would just point to this server,
+    /// possibly at an address the node cannot reach.
     pub(super) fn add_seeds_to_welcome(&self, welcome: &mut Welcome) {
         let Ok(cluster) = self.service.cluster(&welcome.certificate.cluster) else { return };
 
@@ -112,8 +112,7 @@ impl BrokerTask {
         self.deliver(conn, Outgoing::Message(Box::new(ServerMessage::Seeds { seeds })));
     }
 
-    /// Redirects a node that connected over loopback to other addresses, through which it is
-    /// allowed to join.
+    /// Tells a node that connected over loopback which addresses to join through instead.
     pub(super) fn redirect(&mut self, conn: ConnId, cluster: &ClusterName) {
         let Ok(cluster) = self.service.cluster(cluster.as_str()) else { return };
 

@@ -1,8 +1,8 @@
 //! Adds server-side spans to the traces started by nodes, based on the broker's inputs and outputs.
 //!
-//! The server never starts a trace itself. It only creates spans for `connect` requests that carry
-//! a sampled `traceparent`, and never for individual packets. If no tracer is configured, the
-//! server still propagates the trace context to the other node.
+//! The server never starts a trace itself. Spans are created for `connect` requests that carry a
+//! sampled `traceparent`, never for individual packets. If no tracer is configured, the server
+//! still propagates the trace context to the other node.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,18 +1,20 @@
 //! Serves the WebSocket endpoint of the control channel.
 //!
-//! This module only reads and writes messages; interpreting them is up to the broker. Each
+//! This module reads and writes messages but leaves interpreting them to the broker. Each
 //! connection runs in its own task. A node that stops reading is disconnected when its bounded
 //! queue fills up or a write times out. If a node sends too quickly, the server reads more slowly
 //! and lets TCP flow control apply backpressure. When a node is rejected, the server sends it the
 //! reason and waits briefly before closing the connection.
 //!
 //! Most connections are idle, and a future takes up as much memory as its largest state. To keep
-//! idle connections small, any future that is only awaited while a connection is active is boxed.
+//! the memory use of idle connections low, this module boxes the futures that are needed only
+//! during activity.
 //!
-//! If a node relies on the cluster secret alone to authenticate the server, it proves in a request
-//! header that it knows the secret (see [`secret_proof`]). If the network blocks WebSockets,
-//! [`polling`] carries the same messages. With replicated servers, a follower terminates WebSocket
-//! connections itself and forwards the nodes' messages to the leader over a [`link`].
+//! Some nodes have no way to authenticate the server other than the cluster secret. These nodes
+//! send proof that they know the secret in a request header (see [`secret_proof`]). If the network
+//! blocks WebSockets, [`polling`] carries the same messages. With replicated servers, a follower
+//! terminates WebSocket connections itself and forwards the nodes' messages to the leader over a
+//! [`link`].
 
 pub(crate) mod buffer;
 pub(crate) mod frames;
@@ -60,8 +62,8 @@ use crate::util::clock::millis;
 
 /// The timeout for writing one batch of messages to the socket.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a connection stays open after the last message, so that a TCP reset does not discard
-/// the message before the node has read it.
+/// How long a connection stays open after the last message, which gives the node time to read the
+/// message before a TCP reset can discard it.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);
 /// The number of messages a node may send in a burst. This leaves room for the candidate addresses
 /// and connect requests that a node sends when it rejoins.
@@ -86,7 +88,7 @@ pub(super) async fn upgrade(
         return Ok(turn_socket::open(upgrade.buffered, relay, source));
     }
 
-    let response_headers = opening_headers(&app, source, binding, &headers).await?;
+    let response_headers = handshake_headers(&app, source, binding, &headers).await?;
     let (response, pending) = upgrade.accept(response_headers);
 
     // Box the long-lived future, because each wrapper around it may double its size.
@@ -98,7 +100,7 @@ pub(super) async fn upgrade(
 
 /// Returns the response headers for a new channel, or an error response if the node's proof of the
 /// cluster secret is invalid.
-async fn opening_headers(
+async fn handshake_headers(
     app: &App,
     source: SocketAddr,
     binding: Option<Extension<ChannelBinding>>,
@@ -192,7 +194,7 @@ async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
     let Ok(connection) = Box::pin(app.broker.open(source, route.via.clone())).await else { return };
     let id = connection.id;
 
-    let cause = converse(&socket, Some(permit), connection, &app.broker).await;
+    let cause = run_connection(&socket, Some(permit), connection, &app.broker).await;
     drop(socket);
 
     let cause = Box::pin(route.verify(cause)).await;
@@ -201,9 +203,9 @@ async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
 }
 
 /// Reads and writes messages until the node or the broker closes the connection, and returns the
-/// apparent cause of the disconnect. The join limiter's `permit` is released as soon as the node
-/// has joined.
-async fn converse(
+/// apparent cause of the disconnect. `permit` is the connection's slot in the join limiter and is
+/// released as soon as the node has joined.
+async fn run_connection(
     socket: &Socket,
     mut permit: Option<JoinPermit>,
     connection: Connection,
@@ -224,7 +226,7 @@ async fn converse(
         }
         () = &mut write => Box::pin(timeout(CLOSE_DELAY, &mut read)).await.ok(),
         () = too_slow.cancelled() => {
-            // The node has stopped reading, so only wait briefly for this message to be sent.
+            // The node has stopped reading, so don't wait long for this message to be sent.
             socket.push(&encode(&ServerMessage::Closing(Refusal::new(Code::TooSlow))));
             flush(socket, CLOSE_DELAY).await;
             None
@@ -237,9 +239,9 @@ async fn converse(
 /// Acquires a join limiter permit for a new connection, or returns the reason for rejecting the
 /// connection.
 ///
-/// The per-source limit on failed joins is not enforced here. Registered nodes may still join from
-/// a source that has exceeded it, and the server cannot tell whether a node is registered until it
-/// has verified the node's signature.
+/// The per-source limit on failed joins is not enforced here. Registered nodes are exempt from that
+/// limit, and there is no way to tell whether a node is registered until its signature has been
+/// verified.
 fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<JoinPermit, Refusal> {
     // A draining leader still accepts connections that other servers forward to it.
     if via.is_none() {
@@ -310,7 +312,7 @@ enum ReadEnd {
     /// The socket was closed without a close frame, as happens when a process exits.
     Dropped,
     /// The node sent a close frame, the network failed, or the broker has stopped.
-    Gone,
+    Closed,
     /// The node sent an invalid frame, after which nothing can be read.
     Unreadable,
 }
@@ -347,7 +349,7 @@ async fn forward_to_inbox(
         {
             return Err(ReadEnd::Dropped);
         }
-        Ok(Message::Close(_)) | Err(SocketError::Io(_)) => return Err(ReadEnd::Gone),
+        Ok(Message::Close(_)) | Err(SocketError::Io(_)) => return Err(ReadEnd::Closed),
         Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => Ok(()),
         Ok(Message::Text(text)) => inbox.text(conn, &text).await,
         Ok(Message::Binary(_)) => {
@@ -359,11 +361,11 @@ async fn forward_to_inbox(
                 SocketError::Capacity(_) => DecodeError::TooLarge { len: MAX_FRAME_BYTES + 1 },
                 other => DecodeError::Malformed(other.to_string()),
             };
-            // The connection is about to close, so it does not matter if the broker has stopped.
+            // Ignore errors, since the connection is about to close anyway.
             let _ = inbox.invalid(conn, error).await;
             return Err(ReadEnd::Unreadable);
         }
     };
 
-    delivered.map_err(|Gone| ReadEnd::Gone)
+    delivered.map_err(|Gone| ReadEnd::Closed)
 }

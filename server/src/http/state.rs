@@ -78,8 +78,8 @@ impl Keys {
     /// Rejects a secret or password from a request if it is the secret of the replicated servers.
     pub(super) fn check_not_raft_secret(&self, given: Option<&str>) -> Result<(), Problem> {
         if self.raft_secret.as_ref().zip(given).is_some_and(|(secret, given)| secret.matches(given)) {
-            let detail =
-                "this value is already used for authentication between replicated servers; choose another";
+            let detail = "this value is already used for authentication between replicated \
+                          servers; choose a different value";
             return Err(Problem::new(ProblemCode::RaftSecret, detail));
         }
         Ok(())

@@ -8,9 +8,9 @@
 //! validates all of these files before applying any of them, so a failed reload has no effect. A
 //! reload never revokes anything, so it does not close existing allocations or connections.
 //!
-//! The reloader lives as long as the process, and is only attached to the service layer while that
-//! layer is running. It cannot rely on the service layer being there: a replicated server starts
-//! and stops it as leadership changes, and a seed does not have one at all.
+//! The reloader lives as long as the process, but the service layer does not: on a replicated
+//! server it starts and stops as leadership changes, and a seed has no service layer at all. The
+//! reloader therefore attaches to the service layer only while one is running.
 
 use std::fmt;
 use std::sync::{Arc, Weak};

@@ -1,7 +1,7 @@
 //! Reload, drain and stop controls shared by standalone servers, replicated servers and seeds.
 //!
-//! Each process has one [`Controls`]. On a replicated server, it outlives the service layer, which
-//! starts and stops as leadership changes.
+//! Each process has one [`Controls`]. On a replicated server, this value outlives the service
+//! layer, which starts and stops as leadership changes.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -9,13 +9,13 @@
 //! be introduced to each other, and existing allocations can be used and refreshed.
 //!
 //! An allocation can outlive its node's control connection. A node that has moved to another server
-//! keeps using the allocation until it finds another path, and a node that has crashed never
-//! releases it. Once a member has disconnected, its allocations only hold up the drain while they
-//! are still relaying packets (see [`LeftoverAllocations`]).
+//! keeps using its allocation until it finds another path, and a crashed node never releases its
+//! allocation at all. After a member disconnects, the drain waits for its allocations only as long
+//! as they are relaying packets (see [`LeftoverAllocations`]).
 //!
 //! Clients that use operator-issued relay credentials have no control connection, so the process
-//! cannot tell when they leave. Their allocations hold up the drain for as long as they are
-//! refreshed.
+//! cannot tell when they leave. The drain waits for as long as these clients keep refreshing their
+//! allocations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

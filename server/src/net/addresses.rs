@@ -1,13 +1,13 @@
 //! Monitors the external address and the local relay addresses, which can change while the server
 //! is running.
 //!
-//! If `--external-ip` is a hostname, it is resolved periodically, because the address of a
-//! residential connection changes from time to time.
+//! If `--external-ip` is a hostname, it is resolved periodically, because residential connections
+//! often have a dynamic IP address.
 //!
 //! A `--relay-ip` address can disappear if its network interface goes away. If the address was
-//! detected with `auto`, the server switches to the machine's new address. Otherwise, it warns the
-//! operator. A brief outage does not trigger a switch, since existing allocations depend on the old
-//! address.
+//! detected with `auto`, the server switches to the machine's new address. If it was configured
+//! explicitly, the server warns the operator. The address is not changed during a brief outage,
+//! since existing allocations depend on the old address.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};

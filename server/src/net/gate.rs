@@ -1,4 +1,4 @@
-//! Enforces the total and per-source limits on the TCP connections of a listener.
+//! Enforces a listener's total and per-source TCP connection limits.
 //!
 //! A connection counts toward the limits as soon as it is accepted, so a client that never sends
 //! anything can only exhaust its own per-source limit. Trusted proxies carry traffic for many

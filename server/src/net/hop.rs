@@ -1,7 +1,7 @@
 //! Determines whether a connection closed because the node exited or because an intermediate hop (a
 //! seed or reverse proxy) failed.
 //!
-//! In both cases, the server only sees that the forwarded connection has closed. However, when a
+//! Either way, all the server sees is that the forwarded connection has closed. However, when a
 //! seed or reverse proxy fails, all of its connections close together. The server therefore waits
 //! briefly and then checks whether any other connection through the same hop is still open.
 

@@ -1,8 +1,8 @@
 //! Manages the server's TLS certificate and private key.
 //!
 //! The operator can supply a certificate. Otherwise, a self-signed one is generated and stored in
-//! the data directory. Nodes that use a join token do not need a certificate authority, because
-//! they compare the fingerprint of the certificate's public key with the fingerprint in the token.
+//! the data directory. Nodes that use a join token do not need a certificate authority, because the
+//! token pins the fingerprint of the certificate's public key.
 //!
 //! All listeners share one [`Identity`], and every TLS handshake fetches the current certificate
 //! from it. After [`Identity::reload`], new connections use the renewed certificate without a
@@ -153,11 +153,7 @@ impl Identity {
             // The key is written last: a certificate without a key is left over from an interrupted first start.
             (_, None) => make(data)?,
             (None, Some(_)) => {
-                return Err(stored(
-                    data,
-                    TLS_CERT,
-                    "the certificate is missing, but its private key exists".to_owned(),
-                ));
+                return Err(stored(data, TLS_CERT, "found a private key but no certificate".to_owned()));
             }
         }
         let files = TlsFiles { cert: data.file(TLS_CERT), key: data.file(TLS_KEY) };

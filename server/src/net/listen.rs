@@ -4,9 +4,9 @@
 //! a data directory behind.
 //!
 //! For every listener, `[::]:PORT` means all IPv4 and IPv6 addresses, or only the IPv4 addresses if
-//! the system does not support IPv6. HTTP uses a single dual-stack TCP socket. STUN and TURN use a
-//! separate socket for each address family, so they get an additional IPv4 socket unless an IPv4
-//! address is configured explicitly.
+//! the system does not support IPv6. HTTP uses a single dual-stack TCP socket. STUN and TURN need a
+//! separate socket for each address family. If no IPv4 address is configured for them, an IPv4
+//! socket is added automatically.
 //!
 //! `[::]:PORT` is also the default. If a default port is free on IPv4 but already in use on IPv6,
 //! the server listens only on IPv4, as earlier Meetpoint versions did.

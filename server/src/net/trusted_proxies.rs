@@ -1,9 +1,9 @@
 //! Tracks the reverse proxies that are trusted to report client addresses (`--trusted-proxy`).
 //!
 //! Forgetting to list a proxy is a common mistake that makes all of its clients appear to come from
-//! the proxy's address. The server therefore warns about the first unlisted proxy that it sees on a
-//! private network. It does not warn about proxies with a public address, because anyone could
-//! pretend to be a proxy.
+//! the proxy's address. To catch this, the server logs a warning the first time it sees an unlisted
+//! proxy on a private network. There is no warning for public addresses, since anyone on the
+//! internet could pose as a proxy.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

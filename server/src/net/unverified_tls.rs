@@ -1,8 +1,8 @@
 //! A TLS client configuration that skips certificate verification.
 //!
-//! Use it only when the remote side is authenticated after the handshake, either by signing a nonce
-//! or by a fingerprint that the caller checks. Do not send any secrets before that point. Clients
-//! that rely on TLS alone for authentication must not use this module.
+//! Callers must authenticate the remote side after the handshake, either by having it sign a nonce
+//! or by checking its fingerprint. Do not send any secrets until then. Clients that rely on TLS
+//! alone for authentication must not use this module.
 
 use std::io;
 use std::sync::Arc;

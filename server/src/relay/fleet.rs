@@ -2,9 +2,9 @@
 //! on the other servers, and those on linked seeds.
 //!
 //! The leader sends the same [`messages`] to every relay, one request at a time, and the relay's
-//! [`responder`] handles them. Only the transport differs: it is a direct function call, a
-//! connection between servers, or a seed link. The [`member`] module monitors a single relay, and
-//! [`sessions`] queries the whole fleet.
+//! [`responder`] handles them. Only the transport differs: a direct function call, a connection
+//! between servers, or a seed link. The [`member`] module monitors a single relay, and [`sessions`]
+//! queries the whole fleet.
 //!
 //! Servers read revocations and quotas from their own copy of the registry. Seeds do not have a
 //! registry, so the leader sends them this data with user names replaced by pseudonyms (see

@@ -112,8 +112,8 @@ const CAUSES: [Cause; 14] = [
     ),
     Cause::login(
         LoginFault::Password,
-        "TURN authentication failed (401): wrong password; it was mistyped or generated with a \
-         secret that this server does not have",
+        "TURN authentication failed (401): wrong password; check for typos, and make sure the \
+         password was generated with one of this server's secrets",
         |all| all.failed_logins.password,
     ),
     Cause::login(

@@ -1,7 +1,7 @@
 //! The API for applications that embed a [`Server`].
 //!
 //! This API lets an application build a configuration from flags alone, manage its cluster secrets,
-//! and identify its own node to the server.
+//! and tell the server which node is running in the same process.
 
 use std::ffi::OsString;
 use std::sync::{Arc, Weak};

@@ -336,7 +336,7 @@ fn broker(
         stun,
         tasks.work.clone(),
     );
-    broker.relay(relay);
+    broker.set_relay(relay);
     Ok(broker)
 }
 

@@ -1,12 +1,12 @@
 //! Confirms this server's public address when the server is behind a router that does not support
 //! hairpinning.
 //!
-//! Without hairpinning, the server cannot connect to its own public address, so it cannot probe
-//! that seed address as it normally would. However, if a node on the internet sends a request to
-//! the address and the request arrives here, the address must point to this server.
+//! Normally, the server verifies a seed by connecting to it. Without hairpinning, this fails when
+//! the seed's address is the server's own public address. However, if a node on the internet sends
+//! a request to the address and the request arrives here, the address must point to this server.
 //!
-//! Because the `Host` header can be forged, this evidence is never used to pin a key. It is only
-//! used for seeds whose key has never been verified. The verifier keeps probing such a seed, and a
+//! Because the `Host` header can be forged, this evidence is never used to pin a key. It applies
+//! only to seeds that have no verified key yet. The verifier keeps probing these seeds, and a
 //! successful probe takes precedence.
 
 use std::net::IpAddr;
@@ -31,7 +31,9 @@ impl Linker {
         for cluster in clusters.values() {
             // The verifier needs no help with an address that the server knows as its own.
             let is_news = |seed: &&SeedRow| {
-                seed.awaits_arrival() && is_host_of(&seed.addr, host) && !self.sites.is_here(seed)
+                seed.needs_inbound_confirmation()
+                    && is_host_of(&seed.addr, host)
+                    && !self.sites.has_local_address(seed)
             };
             let seeds: Vec<SeedRow> = cluster.seeds.iter().filter(is_news).cloned().collect();
             for seed in seeds {
@@ -40,7 +42,7 @@ impl Linker {
                     seed = %seed.addr,
                     "seed address confirmed by an incoming node connection"
                 );
-                self.note(&cluster.name, seed, Checked::Arrived).await;
+                self.save_verification(&cluster.name, seed, Checked::Arrived).await;
             }
         }
     }

@@ -1,8 +1,8 @@
 //! The home server's side of a link to a seed.
 //!
-//! A seed is only trusted as far as its role requires. Any address it reports must be public,
-//! whether it belongs to the seed itself, to a node, or to a forwarded client. Accepting a private
-//! address could give a client the privileges of a trusted proxy or of the local machine.
+//! Seeds are given as little trust as possible. Every address a seed reports (for itself, a node or
+//! a forwarded client) must be public. Accepting a private address could give a client the
+//! privileges of a trusted proxy or of the local machine.
 
 mod relay;
 
@@ -118,9 +118,9 @@ impl Linker {
 fn refusal(error: &ServiceError) -> Refusal {
     match error {
         ServiceError::UnknownSeed => Refusal::new(Code::SeedWrongKey).detail(
-            "the home server does not recognize this seed's key, and the invitation was already used, has \
-             expired or was revoked; keep the seed's data directory across restarts, or run `meetpoint \
-             seeds invite` again",
+            "the home server does not recognize this seed's key, and the invitation is no longer \
+             valid (already used, expired or revoked); make sure the seed's data directory \
+             persists across restarts, or run `meetpoint seeds invite` again",
         ),
         error => Refusal::new(error.code()).detail(error),
     }
@@ -162,7 +162,13 @@ impl OpenLink<'_> {
             && !linker.sites.links.has(cluster, &seed.addr.name)
         {
             warn!(%cluster, seed = %seed.addr, %error, "link to seed lost");
-            linker.note(cluster, seed, Checked::Failed { code: Code::SeedUnreachable, is_down: true }).await;
+            linker
+                .save_verification(
+                    cluster,
+                    seed,
+                    Checked::Failed { code: Code::SeedUnreachable, is_down: true },
+                )
+                .await;
         }
     }
 

@@ -1,4 +1,4 @@
-//! The table of open links from a home server to its seeds, used by the broker task.
+//! Tracks a home server's open links to its seeds. Used by the broker task.
 
 use std::collections::BTreeMap;
 

@@ -27,8 +27,8 @@ use crate::store::seeds::SeedRow;
 use crate::types::seed_host::Checked;
 use crate::util::clock::UnixMs;
 
-/// A callback that hands the HTTP listener a client connection forwarded by a seed, along with the
-/// client's address.
+/// A callback that passes a client connection forwarded by a seed to the HTTP listener, along with
+/// the client's address.
 pub(crate) type AcceptClient = Box<dyn Fn(Stream, SocketAddr, Hop) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Opens and serves the links between a home server and its seeds.
@@ -71,8 +71,8 @@ impl Linker {
         Some(outage.failures.latest().to_owned())
     }
 
-    /// Spawns a task for each seed that needs a link. Each task waits for `settle` before it first
-    /// dials.
+    /// Spawns a task for each seed that needs a link. Each task waits for the `settle` delay before
+    /// its first connection attempt.
     ///
     /// Returns only if one of those tasks panics.
     pub(crate) async fn run(self: Arc<Self>, settle: Duration) {
@@ -115,7 +115,7 @@ impl Linker {
         // linking to the other servers.
         let may_dial = cluster.kind != ClusterNetwork::Private && !self.service.is_leaderless();
         let is_eligible = seed.is_public && (seed.approved || seed.is_invited());
-        if !may_dial || !is_eligible || self.sites.is_own(seed) || self.sites.is_here(seed) {
+        if !may_dial || !is_eligible || self.sites.is_own(seed) || self.sites.has_local_address(seed) {
             return None;
         }
 
@@ -144,7 +144,7 @@ impl Linker {
     /// Records the outcome of a link attempt.
     ///
     /// Each distinct error is logged only once. If the seed was rejected because it has the wrong
-    /// key or belongs to another cluster, that is also stored in the registry.
+    /// key or belongs to another cluster, the rejection is also stored in the registry.
     async fn report(&self, cluster: &ClusterName, seed: SeedRow, outcome: Result<(), LinkError>) {
         let key = (cluster.clone(), seed.addr.name.clone());
 
@@ -180,16 +180,16 @@ impl Linker {
         let LinkError::Refused(refusal) = error else { return };
         let is_identity_mismatch = matches!(refusal.code, Code::SeedWrongKey | Code::SeedOtherCluster);
         if is_identity_mismatch && !seed.is_invited() && seed.reason != Some(refusal.code) {
-            self.note(cluster, seed, Checked::Refused(refusal.code)).await;
+            self.save_verification(cluster, seed, Checked::Refused(refusal.code)).await;
         }
     }
 
     /// Stores the result of verifying a seed in the registry. Errors are only logged.
-    pub(super) async fn note(&self, cluster: &ClusterName, seed: SeedRow, checked: Checked) {
+    pub(super) async fn save_verification(&self, cluster: &ClusterName, seed: SeedRow, checked: Checked) {
         if let Err(error) =
             self.service.record_seed_check(UnixMs::now(), cluster.as_str(), seed, checked).await
         {
-            warn!(%error, "failed to save seed check result");
+            warn!(%error, "failed to save seed verification result");
         }
     }
 }

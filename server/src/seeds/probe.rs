@@ -17,7 +17,7 @@ use super::http_client::{Request, fetch};
 use crate::util::random;
 
 /// The result of a successful probe.
-pub(super) struct Proven {
+pub(super) struct ProbeSuccess {
     /// The remote server's verified seed key.
     pub(super) key: PublicKey,
     /// The public keys of the remote server's clusters. Older builds do not report them.
@@ -31,26 +31,26 @@ struct ProofResponse {
     cluster_keys: Option<Vec<PublicKey>>,
 }
 
-/// The reason why a probe failed.
+/// The reason a probe failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Unproven {
+pub(super) enum ProbeError {
     /// There was no valid response. The details are deliberately omitted, because they would reveal
     /// which ports are open.
-    Silent,
+    NoValidResponse,
     /// A Meetpoint server responded, but it does not recognize the address as its own.
-    NotHere,
+    UnrecognizedAddress,
 }
 
-impl From<io::Error> for Unproven {
+impl From<io::Error> for ProbeError {
     fn from(_: io::Error) -> Self {
-        Self::Silent
+        Self::NoValidResponse
     }
 }
 
 /// Challenges the server at `addr` to prove that it owns its seed key.
 ///
 /// The caller is responsible for applying a timeout.
-pub(super) async fn probe_key(addr: SocketAddr) -> Result<Proven, Unproven> {
+pub(super) async fn probe_key(addr: SocketAddr) -> Result<ProbeSuccess, ProbeError> {
     let nonce = Nonce::from_bytes(random::bytes().map_err(io::Error::other)?);
     let target = addr.to_string();
     // The brackets around an IPv6 address must be percent-encoded in a query string.
@@ -64,12 +64,12 @@ pub(super) async fn probe_key(addr: SocketAddr) -> Result<Proven, Unproven> {
             let ProofResponse { proof, cluster_keys } =
                 serde_json::from_slice(&body).map_err(io::Error::from)?;
             if !proof.answers(&nonce, &target) {
-                return Err(Unproven::Silent);
+                return Err(ProbeError::NoValidResponse);
             }
 
-            Ok(Proven { key: proof.public_key, cluster_keys })
+            Ok(ProbeSuccess { key: proof.public_key, cluster_keys })
         }
-        StatusCode::MISDIRECTED_REQUEST => Err(Unproven::NotHere),
-        _ => Err(Unproven::Silent),
+        StatusCode::MISDIRECTED_REQUEST => Err(ProbeError::UnrecognizedAddress),
+        _ => Err(ProbeError::NoValidResponse),
     }
 }

@@ -1,5 +1,4 @@
-//! Limits how often this server sends seed probes to each host, so that it cannot be abused as a
-//! port scanner.
+//! Rate limits seed probes per host to keep this server from being abused as a port scanner.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

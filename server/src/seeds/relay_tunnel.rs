@@ -2,7 +2,7 @@
 //!
 //! This is needed on networks that only allow access to the server, and behind proxies that inspect
 //! TLS. The seed authenticates the node as usual. The server checks the same credential first, so
-//! that only cluster members can cause it to open connections.
+//! only cluster members can open a tunnel.
 
 use std::io;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ pub(crate) struct RelayTunnel {
 /// Why a tunnel could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TunnelError {
-    #[error("the credentials are not valid for any seed linked to this server")]
+    #[error("the credentials do not match any of this server's linked seeds")]
     Unauthorized,
     #[error(
         "too many streams forwarded to seeds (limit {MAX_TUNNELS}); allow the node to connect to the seed \

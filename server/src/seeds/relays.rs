@@ -1,9 +1,8 @@
 //! Decides which relays accept new clients, based on the registry and on the status reports from
 //! each relay.
 //!
-//! The decision uses hysteresis so that nodes do not move back and forth between relays. A full or
-//! failing relay stops accepting clients immediately, but only resumes once it has recovered by a
-//! sufficient margin.
+//! Hysteresis keeps nodes from flapping between relays. A full or failing relay stops accepting
+//! clients immediately, but does not accept them again until it has recovered by a safe margin.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,12 +1,12 @@
 //! Pushes a cluster's revocations to its seeds.
 //!
 //! When a seed is itself a server, it admits cluster members based on their membership
-//! certificates. The certificate of a removed node stays valid for up to a day, unless the seed
-//! receives a signed revocation for it.
+//! certificates. A removed node's certificate stays valid for up to a day, so without a signed
+//! revocation the seed would keep admitting that node.
 //!
-//! Revocations are not secret and are self-authenticating, so they are sent to a seed's address
-//! without verifying who is listening there. All active revocations are resent periodically, in
-//! case a server was down or has lost them.
+//! Revocations are not secret and are self-authenticating, so there is no need to authenticate the
+//! recipient. All active revocations are resent periodically, in case a server was down or has lost
+//! them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Determines which STUN addresses a cluster's nodes can use. These include this server's public
 //! addresses and those of the cluster's seeds.
 //!
-//! The broker task calls into this module and must not block. A background task resolves seed host
-//! names and lists the machine's interfaces, and queries use the cached results.
+//! The broker task calls into this module and must not block. To make that possible, a background
+//! task resolves seed host names, lists the machine's interfaces and caches the results.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -87,7 +87,7 @@ impl Sites {
     }
 
     /// Keeps the addresses and relay states up to date. Never returns.
-    pub(crate) async fn follow(&self, service: &Service) {
+    pub(crate) async fn run(&self, service: &Service) {
         tokio::join!(self.watch_addresses(service), self.relays.follow(service, &self.changed));
     }
 
@@ -172,9 +172,9 @@ impl Sites {
         let mut own: Vec<IpAddr> = listener_ips().filter(|ip| addr::is_public(*ip)).collect();
         own.extend(seed_ips(&|_| true).into_iter().filter(is_served));
 
-        // For any address family that is still missing, use the machine's uplink addresses. Skip
-        // this if the server relies entirely on linked seeds, because such a server is probably
-        // behind a firewall even if it has a public address.
+        // For any address family that is still missing, fall back to the machine's uplink
+        // addresses. Skip this step if the server relies entirely on linked seeds: it is probably
+        // behind a firewall, even if it has a public address.
         if linked.is_empty() || !own.is_empty() {
             own.extend(ips_of_missing_families(&own, machine.uplinks.iter().copied().filter(is_served)));
         }
@@ -219,26 +219,26 @@ impl Sites {
         }
     }
 
-    /// Returns whether a seed uses this server's key, or a node has reached this server via the
-    /// seed's address.
+    /// Returns whether a seed is known to be this server, either because it has this server's key
+    /// or because a node has connected through its address.
     pub(crate) fn is_own(&self, seed: &SeedRow) -> bool {
-        seed.public_key == Some(self.identity.public_key()) || seed.is_presumed_own()
+        seed.public_key == Some(self.identity.public_key()) || seed.is_assumed_local()
     }
 
     /// Returns whether a seed's address is one of this server's known addresses.
-    pub(crate) fn is_here(&self, seed: &SeedRow) -> bool {
+    pub(crate) fn has_local_address(&self, seed: &SeedRow) -> bool {
         self.public_ips(seed).any(|ip| self.identity.is_at(SocketAddr::new(ip, seed.addr.port)))
     }
 
-    /// Returns whether a seed is a public machine other than this server or its replicas. Such a
-    /// seed may run its own relay.
+    /// Returns whether a seed is remote: it is public and does not point to this server or one of
+    /// its replicas. A remote seed may run its own relay.
     pub(crate) fn is_remote(&self, seed: &SeedRow) -> bool {
-        seed.is_public && !self.is_own(seed) && !self.is_here(seed)
+        seed.is_public && !self.is_own(seed) && !self.has_local_address(seed)
     }
 
     /// Returns whether connections to a public seed's address end up at this server or its
     /// replicas, either through a NAT or over a link.
-    pub(crate) fn leads_here(&self, cluster: &Cluster, seed: &SeedRow) -> bool {
+    pub(crate) fn routes_to_this_server(&self, cluster: &Cluster, seed: &SeedRow) -> bool {
         let forwards = self.links.with(&cluster.name, seed.addr.name.as_str(), |link| link.forwards);
         forwards == Some(true) || (seed.is_public && self.is_own(seed) && seed.status == SeedStatus::Up)
     }

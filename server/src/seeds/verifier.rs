@@ -1,8 +1,8 @@
 //! A background task that periodically challenges each seed to prove that it owns its key.
 //!
 //! The task passes each result to the service, which applies the cluster's rules and updates the
-//! registry. Seeds whose status is already known from a link (a persistent connection to the seed)
-//! are not probed.
+//! registry. A seed is not probed if its link (a persistent connection to this server) already
+//! shows its status.
 //!
 //! All connection failures produce the same error after the same delay. This prevents the server
 //! from being used as a port scanner, because open, closed and filtered ports look alike.
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::linker::Linker;
-use super::probe::{self, Proven, Unproven};
+use super::probe::{self, ProbeError, ProbeSuccess};
 use super::probe_cooldown::ProbeCooldown;
 use super::seed_identity::SeedIdentity;
 use crate::config::SeedTiming;
@@ -66,7 +66,7 @@ struct Attempt {
     /// The sequence number of the attempt, which is used to rotate through the host's addresses.
     number: usize,
     /// The probe timeout.
-    patience: Duration,
+    probe_timeout: Duration,
     seed_identity: Arc<SeedIdentity>,
     cooldown: Arc<Mutex<ProbeCooldown>>,
 }
@@ -145,8 +145,8 @@ impl Verifier {
         self.entries = entries;
     }
 
-    /// Removes a seed's entry from the schedule and returns it with the updated row. Returns a new
-    /// entry if the seed is new or its inputs have changed.
+    /// Removes a seed's entry from the schedule and returns it with the updated row. If the seed is
+    /// new or its inputs have changed, creates a new entry instead.
     fn take_entry(
         &mut self,
         id: &SeedId,
@@ -195,7 +195,7 @@ impl Verifier {
                 cluster_key: cluster.public_key(),
                 network: entry.inputs.network,
                 number: entry.attempts,
-                patience: self.timing.timeout,
+                probe_timeout: self.timing.timeout,
                 seed_identity: Arc::clone(&self.seed_identity),
                 cooldown: Arc::clone(&self.cooldown),
             };
@@ -246,7 +246,7 @@ impl Verifier {
         }
 
         debug!(seed = %probed.addr, checked = %describe_check(&checked), "seed probe finished");
-        self.linker.note(&id.0, probed, checked).await;
+        self.linker.save_verification(&id.0, probed, checked).await;
     }
 }
 
@@ -277,7 +277,7 @@ impl Attempt {
             return Outcome::Checked(self.check_key(self.seed_identity.public_key(), ips));
         }
 
-        let ip = match self.choose(&ips) {
+        let ip = match self.select_ip(&ips) {
             Ok(ip) => ip,
             Err(checked) => return Outcome::Checked(checked),
         };
@@ -286,12 +286,12 @@ impl Attempt {
             return Outcome::Deferred(retry_at);
         }
 
-        let deadline = tokio::time::Instant::now() + self.patience;
+        let deadline = tokio::time::Instant::now() + self.probe_timeout;
         let result =
             tokio::time::timeout_at(deadline, probe::probe_key(SocketAddr::new(ip, seed.port))).await;
 
-        match result.unwrap_or(Err(Unproven::Silent)) {
-            Ok(Proven { key, cluster_keys }) => {
+        match result.unwrap_or(Err(ProbeError::NoValidResponse)) {
+            Ok(ProbeSuccess { key, cluster_keys }) => {
                 let is_other_cluster = cluster_keys.is_some_and(|keys| !keys.contains(&self.cluster_key));
                 let checked = match self.check_key(key, ips) {
                     Checked::Proven { .. } if is_other_cluster => Checked::Refused(Code::SeedOtherCluster),
@@ -299,8 +299,8 @@ impl Attempt {
                 };
                 Outcome::Checked(checked)
             }
-            Err(Unproven::NotHere) => failed(Code::SeedNotHere),
-            Err(Unproven::Silent) => {
+            Err(ProbeError::UnrecognizedAddress) => failed(Code::SeedNotHere),
+            Err(ProbeError::NoValidResponse) => {
                 // A closed port fails immediately, whereas a filtered port times out. Waiting for
                 // the deadline hides the difference.
                 tokio::time::sleep_until(deadline).await;
@@ -309,9 +309,9 @@ impl Attempt {
         }
     }
 
-    /// Selects the address to probe in this attempt, or returns the reason why the seed must not be
+    /// Selects the address to probe in this attempt, or returns the reason the seed must not be
     /// probed.
-    fn choose(&self, ips: &[IpAddr]) -> Result<IpAddr, Checked> {
+    fn select_ip(&self, ips: &[IpAddr]) -> Result<IpAddr, Checked> {
         let (kind, effective) = self.network;
         if kind == ClusterNetwork::Private && class(ips) == AddressClass::Public {
             return Err(Checked::Refused(Code::PublicSeedInPrivateCluster));
@@ -328,7 +328,7 @@ impl Attempt {
         }
         let ip = allowed[self.number % allowed.len()];
 
-        // An unapproved seed is only probed at the address that it registered from. Otherwise,
+        // An unapproved seed may be probed only at the address it registered from. Otherwise,
         // anyone with a join token could direct probes at other hosts.
         let registered_from = self.row.registered_from.map(addr::canonical);
         if !self.row.approved && registered_from != Some(addr::canonical(ip)) {

@@ -1,4 +1,4 @@
-//! Manages access rules and the owners and tags of nodes.
+//! Manages access rules, node owners and node tags.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! An in-memory cache of access rules and issuers.
+//! An in-memory cache of access rules and pass (JWT) issuers.
 //!
 //! Only the [publisher](super::publisher) modifies this cache.
 

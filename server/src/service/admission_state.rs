@@ -192,7 +192,9 @@ impl AdmissionState {
         let AccessRows { attestations, locked_out, issuers } = &self.access;
         let attestation = match (pass, self.holders.get(&request.node), right.token()) {
             (Some(_), Some(own), _) if !own.ephemeral => {
-                return Err(bad("this node key is already registered without a pass; use a different key"));
+                return Err(bad(
+                    "this key belongs to a node that joined without a pass; use a different key",
+                ));
             }
             (Some(pass), ..) => check_issuer(pass, issuers).map(|()| pass.clone())?,
             (None, Some(own), _) => attestations.of(own.id.as_bytes())?,
@@ -203,9 +205,7 @@ impl AdmissionState {
             return Err(ServiceError::LockedOut);
         }
         if attestation.pass.is_some() && pass.is_none() && !request.is_resumed {
-            return Err(bad(
-                "no pass was presented; a node that joined with a pass must present one every time it joins",
-            ));
+            return Err(bad("missing pass; this node originally joined with a pass and needs one to rejoin"));
         }
         check_end(now, attestation.until_unix_s())?;
         Ok(attestation)

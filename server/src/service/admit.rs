@@ -1,8 +1,8 @@
 //! Checks the credentials of a joining node and stores the join in the registry.
 //!
-//! This module handles first joins, rejoins and certificate renewals. By the time it is called, the
-//! broker has verified that the node holds the private key for its ID. The broker only sends the
-//! `welcome` message after the join has been committed.
+//! This module handles first joins, rejoins and certificate renewals. The broker has already
+//! verified that the node holds the private key for its ID, and it waits for the join to be
+//! committed before sending the `welcome` message.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ pub(crate) const RESUME_LIFETIME_MS: i64 = CERTIFICATE_LIFETIME_S as i64 * 1000;
 pub(crate) struct Admission {
     /// When the membership certificate expires.
     pub(crate) not_after_unix_s: u64,
-    /// The STUN credential, if the cluster is effectively PUBLIC.
+    /// The STUN credential, if the cluster's effective network type is PUBLIC.
     pub(crate) credential: Option<StunCredential>,
     /// The node's new resume token, or `None` if its current token remains valid.
     pub(crate) session_token: Option<ResumeToken>,
@@ -53,9 +53,9 @@ pub(crate) struct Admission {
 impl Service {
     /// Checks the node's credentials and stores the join in a single transaction.
     ///
-    /// A registered node is admitted based on its key. Any other node needs a pass, a cluster
-    /// secret or a join token, unless the cluster is open. Only new nodes count toward the usage
-    /// limit of a join token.
+    /// A registered node is admitted based on its key. An open cluster also admits new nodes
+    /// without credentials. Otherwise, a new node needs a pass (JWT), a cluster secret or a join
+    /// token. Only new nodes count toward a join token's usage limit.
     pub(crate) async fn admit(
         &self,
         now: UnixMs,
@@ -82,8 +82,8 @@ impl Service {
         Ok(Admission { session_token, given_name: admitted.given_name, ..admission })
     }
 
-    /// Computes when a new certificate expires and issues a STUN credential that expires at the
-    /// same time. Neither outlives the node's pass.
+    /// Computes the expiration time for a new certificate and issues a STUN credential with the
+    /// same lifetime. If the node has a pass, the lifetime is capped at that of the pass.
     pub(super) async fn admission(
         &self,
         now: UnixMs,
@@ -96,8 +96,8 @@ impl Service {
         Ok(Admission { not_after_unix_s, credential, session_token: None, given_name: None, attestation })
     }
 
-    /// Stores the join of a node that has no pass. Also returns the new resume token, if one was
-    /// issued.
+    /// Admits a node that has no pass and stores the join. Also returns the new resume token, if
+    /// one was issued.
     async fn store_member(
         &self,
         id: ClusterId,
@@ -106,7 +106,7 @@ impl Service {
         request: &Arc<AdmitRequest>,
     ) -> Result<(Admitted, Option<ResumeToken>), ServiceError> {
         if request.is_resumed {
-            // The check goes through the write queue, so that it sees every removal that has
+            // Run the check through the write queue so that it sees every node removal that has
             // already been acknowledged.
             let admitted = self.store_join(id, now, request, Right::Key, [0; 32]).await?;
             if request.ephemeral || admitted.attestation.pass.is_some() {
@@ -220,8 +220,8 @@ impl Service {
         if update.await? { Ok(admission) } else { Err(ServiceError::Removed) }
     }
 
-    /// Issues a STUN credential that is bound to the session. Returns `None` unless the cluster is
-    /// effectively PUBLIC.
+    /// Issues a STUN credential that is bound to the session. Returns `None` if the cluster's
+    /// effective network type is not PUBLIC.
     async fn issue_stun_credential(
         &self,
         now: UnixMs,
@@ -238,8 +238,7 @@ impl Service {
 
     /// Verifies the node's credentials and returns the one that entitles it to join.
     ///
-    /// The state of a token or secret is not revealed to a node that fails to prove possession of
-    /// it.
+    /// A node learns nothing about the state of a token or secret until it has proven possession.
     async fn verify_credentials(
         &self,
         cluster: ClusterId,
@@ -249,7 +248,7 @@ impl Service {
         let Some(proofs) = &request.admission else {
             return if is_open { Ok(Right::Open) } else { Err(ServiceError::TokenRequired) };
         };
-        if self.holds_secret(cluster, proofs).await? {
+        if self.has_valid_secret_proof(cluster, proofs).await? {
             return Ok(Right::Secret);
         }
 
@@ -270,7 +269,11 @@ impl Service {
     }
 
     /// Returns whether the node has proven that it knows one of the cluster's secrets.
-    async fn holds_secret(&self, cluster: ClusterId, proofs: &AdmissionProof) -> Result<bool, ServiceError> {
+    async fn has_valid_secret_proof(
+        &self,
+        cluster: ClusterId,
+        proofs: &AdmissionProof,
+    ) -> Result<bool, ServiceError> {
         if proofs.secrets.is_empty() {
             return Ok(false);
         }

@@ -12,9 +12,9 @@
 //!
 //! When a token becomes invalid, any connections that were opened with it are closed.
 //!
-//! Only token digests are kept in memory. Once a token has been replaced, the server retains
-//! nothing but its digest. The audit log entry is written first, so a token is never rotated
-//! without being audited.
+//! Only token digests are kept in memory. Once a token has been replaced, its plaintext is not
+//! stored anywhere on the server. Each rotation is written to the audit log before it takes effect,
+//! so none can go unrecorded.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -445,8 +445,8 @@ async fn share(service: &Service, now: UnixMs) {
     if let Err(error) = service.probe(now).await {
         warn!(
             %error,
-            "failed to replicate the new API token; if another server becomes leader, it may still \
-             accept the old token, in which case you must rotate the token again"
+            "failed to replicate the new API token; the old token may still work after a failover, \
+             in which case you must rotate the token again"
         );
     }
 }

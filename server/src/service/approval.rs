@@ -1,8 +1,8 @@
 //! Operator approval for new machines.
 //!
 //! A machine that presents a join token of kind `approval` is added to a pending list until the
-//! operator approves or denies it. To get on the list, it must hold the token and prove ownership
-//! of its key.
+//! operator approves or denies it. To be listed, the machine must prove that it holds both the
+//! token and its own private key.
 //!
 //! A pending machine does not keep a connection open. Instead, it retries every few seconds.
 //! Because the list is stored in the registry, a pending request survives a restart of either side

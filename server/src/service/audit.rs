@@ -4,9 +4,10 @@
 //! modified. The oldest ones may be deleted (`--audit-retention`), and the deletion is itself
 //! recorded.
 //!
-//! The log covers operator actions, destructive actions by nodes, server startup and shutdown, and
-//! joins that were rejected because of an invalid token. Successful joins are omitted because there
-//! are so many of them, and because they are already visible in the registry and the event stream.
+//! The log covers operator actions, destructive actions taken by nodes, server startup and
+//! shutdown, and joins that were rejected because of an invalid token. Successful joins are omitted
+//! because there are so many of them, and because they are already visible in the registry and the
+//! event stream.
 
 use std::fmt;
 use std::net::IpAddr;

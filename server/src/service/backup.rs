@@ -1,8 +1,8 @@
 //! Creates backups of the registry, the logs, and the keys and tokens in the data directory.
 //!
-//! A backup is a single SQLite database. The snapshot is taken in one long read (`VACUUM INTO`),
-//! which does not block readers or the writer. The key and token files are stored in a table, so
-//! SQLite's integrity check covers the entire backup.
+//! A backup is a single SQLite database. The snapshot is taken in a single read transaction
+//! (`VACUUM INTO`), which does not block readers or the writer. The key and token files are stored
+//! in a table, so SQLite's integrity check covers the entire backup.
 //!
 //! The backup file is unlinked before the first byte is sent, so a slow or disconnected client does
 //! not leave a file behind.

@@ -1,4 +1,4 @@
-//! Manages this server's own clusters, for which it holds the private key.
+//! Manages the clusters hosted by this server, which holds their private keys.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,7 +16,7 @@ use serde_json::json;
 use tracing::{error, warn};
 
 use super::audit::{Action, Actor, record};
-use super::seeds::{apply, effective, fresh, registered_name};
+use super::seeds::{apply, base_row, effective, registered_name};
 use super::{DEFAULT_CLUSTER, Service, ServiceError};
 use crate::store::clusters::{self, ClusterId, ClusterLimits, ClusterRow};
 use crate::store::seeds::{self, SeedRow};
@@ -179,7 +179,7 @@ async fn give_seeds(
         for mut judged in given {
             judged.seed.name = registered_name(seeds, &judged.seed.name);
             let before = seeds.remove(&judged.seed.name);
-            let mut seed = fresh(judged.seed, before.as_ref(), now);
+            let mut seed = base_row(judged.seed, before.as_ref(), now);
             // A seed that was public stays public even if its name does not resolve now.
             seed.is_public |= judged.is_public;
             seed.origin = SeedOrigin::Flag;

@@ -18,7 +18,7 @@ pub(crate) enum ServiceError {
     UnknownCluster,
     #[error("this is not the cluster's home server")]
     ForeignCluster,
-    #[error("this is the cluster's home server")]
+    #[error("this operation is not allowed on the cluster's home server")]
     OwnCluster,
     #[error("a foreign cluster with this name already exists with a different key")]
     ForeignClusterKnown,
@@ -78,7 +78,7 @@ pub(crate) enum ServiceError {
          with `meetpoint nodes rename`"
     )]
     NotOwnName(String),
-    #[error("no replacement machine has logged in as {0}")]
+    #[error("no replacement found; log in on the new machine as {0} first")]
     NoSuccessor(NodeName),
     #[error("this token is an invitation; use it with `meetpoint login`")]
     IsInvitation,
@@ -100,9 +100,12 @@ pub(crate) enum ServiceError {
     Removed,
     #[error("one or more revocations are not signed with the cluster key")]
     BadRevocation,
-    #[error("no removed node with this ID exists in this cluster")]
+    #[error("this ID is not in the cluster's list of removed nodes")]
     UnknownRevocation,
-    #[error("no node is registered with this key and name; a join token or cluster secret is required")]
+    #[error(
+        "this node is not registered with this key and name; a join token or cluster secret is \
+         required"
+    )]
     TokenRequired,
     #[error("none of the node's cluster secrets are valid for this cluster")]
     BadSecret,
@@ -112,17 +115,17 @@ pub(crate) enum ServiceError {
     KnownSecret,
     #[error("this name is already used by another node")]
     NameTaken,
-    #[error("no lease with this name is currently held")]
+    #[error("the lease does not exist or is not currently held")]
     UnknownLease,
     #[error("the node no longer holds the lease")]
     LeaseLost,
     #[error("the maximum number of leases has been reached")]
     TooManyLeases,
-    #[error("the maximum number of decisions has been reached")]
+    #[error("the maximum number of decisions (write-once values) has been reached")]
     TooManyDecisions,
     #[error("the operator has not allowed {0} to publish")]
     MayNotPublish(NodeName),
-    #[error("this machine or token has not been directly granted permission to publish")]
+    #[error("this machine or token is not in the list of publishers")]
     UnknownPublisher,
     #[error("the maximum number of publishers has been reached")]
     TooManyPublishers,
@@ -184,7 +187,7 @@ pub(crate) enum ServiceError {
     UnknownScopedToken,
     #[error("the maximum number of scoped tokens has been reached")]
     TooManyScopedTokens,
-    #[error("there is no previous token that is still valid")]
+    #[error("the previous token does not exist or is no longer valid")]
     NoTokenBefore,
     #[error("failed to update the token file: {0}")]
     ApiTokenFile(SecretsError),

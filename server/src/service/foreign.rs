@@ -1,8 +1,8 @@
 //! Manages foreign clusters, which are hosted by another server.
 //!
 //! This server only knows the public key of a foreign cluster. It admits nodes that present a valid
-//! membership certificate, but it does not store anything about them and cannot add new members.
-//! Nothing it learns would allow someone else to join the cluster.
+//! membership certificate, but it does not store anything about them and cannot add new members. It
+//! never sees a credential that someone else could use to join the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Batches joins so that they can be committed together.
 //!
 //! After an outage, a thousand nodes per second may join. Processing them individually would take
-//! several SQL statements per join, at two context switches per statement. Instead, the joins for a
+//! several SQL statements per join, each costing two context switches. Instead, the joins for a
 //! cluster accumulate while the writer is busy. One set of statements reads the registry rows for
 //! the whole batch, the joins are evaluated in order in memory ([`AdmissionState`]), and another
 //! set of statements writes the results. Batches grow as the server gets busier, which reduces the

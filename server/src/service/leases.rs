@@ -1,11 +1,12 @@
-//! Persists leases and decisions (write-once values proposed by nodes).
+//! Persists leases (named locks that expire unless renewed) and decisions (write-once values
+//! proposed by nodes).
 //!
 //! This module also lets an operator list leases and forcibly release them.
 //!
-//! The size of the registry stays bounded no matter how many lease names the nodes use. A released
-//! lease is deleted unless it has stored state. When the lease limit is reached, the server makes
-//! room by evicting a released lease along with its state, starting with the least recently
-//! acquired one.
+//! The size of the registry stays bounded no matter how many lease names the nodes use. When a
+//! lease is released, it is kept only if a holder has saved state in it. Once the lease limit is
+//! reached, the server makes room by evicting these released leases and their state, least recently
+//! acquired first.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Locks a user out of a cluster.
 //!
 //! A lockout applies to the user's relay credentials and to all nodes that the user owns,
-//! regardless of which credential they joined with.
+//! regardless of how those nodes joined.
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::access::Attributes;

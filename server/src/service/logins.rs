@@ -3,7 +3,7 @@
 //!
 //! Each Meetpoint command on a machine can join as a separate node, and most commands generate a
 //! new key on every run. For this reason, invitations and approvals apply to a per-machine token
-//! rather than to a node. Only that machine holds the token, and it can be revoked individually.
+//! rather than to a node. Each token is held by a single machine and can be revoked individually.
 
 use std::net::IpAddr;
 use std::time::Duration;

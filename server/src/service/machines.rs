@@ -1,8 +1,7 @@
-//! Enforces naming rules for machines that have their own join token, and handles replacing such a
-//! machine.
+//! Naming and replacement rules for machines that have their own join token.
 //!
-//! A machine normally joins under the name it was given by `meetpoint login`, and short-lived
-//! commands on it use temporary names. However, users often log in with the hostname and then run
+//! A machine normally joins under the name it was given by `meetpoint login`, while short-lived
+//! commands use temporary names. However, users often log in with the hostname and then run
 //! `meetpoint up --name home`. To allow this, a machine's first persistent node may pick any name
 //! that does not belong to another machine.
 

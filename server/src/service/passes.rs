@@ -151,7 +151,8 @@ async fn replace_pass(
     let before = attestations::find(&mut **tx, cluster, node.as_bytes()).await?;
     if before.pass.is_none() || before.attributes.owner != next.attributes.owner {
         return Err(bad(
-            "the node did not join with a pass for the same user (`sub`); restart it to switch users",
+            "the pass is for a different user (`sub`) than the one this node joined as; restart \
+             the node to switch users",
         ));
     }
     check_owner(&mut **tx, cluster, &next.attributes).await?;
@@ -164,5 +165,5 @@ async fn replace_pass(
 /// Refuses a pass whose issuer was removed after the verification.
 pub(super) fn check_issuer(attestation: &Attestation, issuers: &[String]) -> Result<(), ServiceError> {
     let is_known = attestation.pass.as_ref().is_some_and(|pass| issuers.contains(&pass.issuer));
-    if is_known { Ok(()) } else { Err(bad("its issuer has been removed by the operator")) }
+    if is_known { Ok(()) } else { Err(bad("the issuer has been removed by the operator")) }
 }

@@ -1,10 +1,10 @@
 //! Provides the Meetpoint binaries that machines download for installation and upgrades.
 //!
-//! The server serves its own executable and the binaries in a configured directory. The directory
-//! is read on every request, so adding a new build does not require a restart.
+//! These include the server's own executable and any binaries in a configured directory. The
+//! directory is read on every request, so adding a new build does not require a restart.
 //!
-//! The server only vouches for the hashes of the files. The release manifest and its signature are
-//! served unmodified and are verified by `meetpoint upgrade`.
+//! The server provides file hashes but does not verify releases. The release manifest and its
+//! signature are served unmodified and are verified by `meetpoint upgrade`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;

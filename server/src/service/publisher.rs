@@ -2,14 +2,14 @@
 //!
 //! A single task processes all commits in order. It updates the [`Cache`], notifies the broker and
 //! emits events, and only then responds to the caller. This guarantees that a committed change
-//! takes effect even if the caller has disconnected, and that a change is already in effect when it
-//! is acknowledged.
+//! takes effect even if the caller has disconnected, and that it is already in effect by the time
+//! the caller gets a response.
 //!
 //! Changes are described in terms of rows rather than the operation that made them, so commits
 //! replicated from another server are published in the same way as local ones.
 //!
 //! This task intentionally never queries the registry. Each commit includes the changed rows, so
-//! the task never waits for SQLite. It exits when the registry writer does.
+//! the task never waits for SQLite. The task exits when the registry writer stops.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -286,8 +286,12 @@ impl Publisher {
         let write = move || secrets::write_credential_secret(&data, &secret);
         match tokio::task::spawn_blocking(write).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => warn!(%error, "failed to update the credential secret file; it is out of date"),
-            Err(error) => warn!(%error, "failed to update the credential secret file; it may be out of date"),
+            Ok(Err(error)) => {
+                warn!(%error, "failed to update the credential secret file; the file is out of date")
+            }
+            Err(error) => {
+                warn!(%error, "failed to update the credential secret file; the file may be out of date")
+            }
         }
     }
 

@@ -1,5 +1,4 @@
-//! Notifies the tasks that serve a node's long-lived connections when the node's registration is no
-//! longer valid.
+//! Notifies a node's long-lived connections when its registration becomes invalid.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

@@ -5,8 +5,8 @@
 //!
 //! The current secret is also written to a file in the data directory, for applications that mint
 //! their own credentials. If that file contains an unknown secret at startup, the server adopts it,
-//! which allows an operator to choose the secret. The file cannot replace the registry, because a
-//! rotation must atomically store the new secret and record how long the old one is still needed.
+//! which allows an operator to choose the secret. The file alone would not be enough, because a
+//! rotation must atomically store the new secret and record how long the old secret remains valid.
 
 use std::sync::Arc;
 
@@ -228,8 +228,8 @@ impl Service {
                 {
                     warn!(
                         %error,
-                        "failed to roll back the credential secret file; the new secret it \
-                         contains will be imported at the next startup"
+                        "failed to roll back the credential secret file; the file still contains \
+                         the new secret, which will be imported at the next startup"
                     );
                 }
                 Err(error)

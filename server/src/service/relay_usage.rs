@@ -1,4 +1,4 @@
-//! Tracks the daily traffic, quotas and credential revocations of relay users.
+//! Tracks daily traffic, quotas and credential revocations for relay users.
 //!
 //! The leader compares each user's traffic with their quota and stores the result. The relay on
 //! each server reads that result from its local copy of the registry, along with the relay keys.

@@ -1,10 +1,10 @@
 //! Renames a node.
 //!
-//! The new name is tied to the node's key. The node keeps requesting its original name, but on each
-//! join the server assigns it the name chosen by the operator.
+//! The new name is tied to the node's key. The node still requests its original name each time it
+//! joins, but the server overrides that with the name the operator chose.
 //!
-//! Some nodes do not support this and reject a certificate whose name differs from the one they
-//! requested. Renaming such a node would lock it out, so it is not allowed.
+//! Some nodes do not support this: they reject any certificate issued for a name they did not
+//! request. These nodes cannot be renamed, since doing so would lock them out.
 
 use meetpoint_proto::{NodeId, NodeName};
 use serde_json::json;

@@ -99,8 +99,8 @@ pub enum BackupError {
     },
     /// The backup was made by a later version.
     #[error(
-        "{}: backup was created by Meetpoint {version} and requires a newer version to read \
-         (unsupported {what})",
+        "{}: backup was created by Meetpoint {version} and cannot be read by this build \
+         (unsupported {what}); use a newer version",
         path.display()
     )]
     Newer {
@@ -120,7 +120,8 @@ pub enum BackupError {
         source: AuditError,
     },
     /// The directory already contains a registry.
-    #[error("--data {}: already contains a registry; use --force to replace it (the old files are kept in `replaced`)", path.display())]
+    #[error("--data {}: already contains a registry; use --force to replace it (the old files will \
+             be moved to the `replaced` directory)", path.display())]
     Occupied {
         /// The directory.
         path: PathBuf,

@@ -1,11 +1,12 @@
 //! Adds, updates and removes seeds while the server is running.
 //!
 //! Every edit runs in a transaction. Before the commit, the cluster's effective network type is
-//! recomputed from its approved seeds, and an edit that violates the cluster's rules is rolled
-//! back. After the commit, background tasks pick up the change and verify the seed.
+//! recomputed from its approved seeds, and the edit is rolled back if the seeds are incompatible
+//! with the cluster's configured type. After the commit, background tasks pick up the change and
+//! verify the seed.
 //!
-//! Another server can also register itself as a seed. Such a seed has no effect until an operator
-//! approves it, and a registration can never modify a seed that is already approved.
+//! Another server can also register itself as a seed. A self-registered seed has no effect until an
+//! operator approves it. After approval, only an operator can modify it.
 
 mod edit;
 mod invitations;
@@ -28,8 +29,8 @@ use crate::types::seed_host::{Checked, lookup};
 use crate::types::token_fault::TokenFault;
 use crate::util::clock::UnixMs;
 
-use edit::{Edited, Seeds, approve, delete, is_same_endpoint, put, register, with_check_result};
-pub(super) use edit::{apply, effective, fresh, registered_name};
+use edit::{Edited, Seeds, approve, delete, is_same_endpoint, put, register, with_verification_result};
+pub(super) use edit::{apply, base_row, effective, registered_name};
 pub(crate) use invitations::LinkRequest;
 
 /// An operator's request to add or replace a seed.
@@ -100,8 +101,8 @@ impl Service {
 
     /// Adds or replaces a seed on behalf of an operator. Returns the seed and whether it is new.
     ///
-    /// An existing seed keeps its pinned key, unless its address changes or a different key is
-    /// specified.
+    /// Changing a seed's address or specifying a different key discards its pinned key. Otherwise,
+    /// the key is kept.
     pub(crate) async fn put_seed(
         &self,
         now: UnixMs,
@@ -282,7 +283,7 @@ impl Service {
             let is_unchanged =
                 is_same_endpoint(&seed.addr, &probed.addr) && seed.public_key == probed.public_key;
             if is_unchanged && !seed.is_invited() {
-                let row = with_check_result(kind, seeds, seed, checked, now);
+                let row = with_verification_result(kind, seeds, seed, checked, now);
                 seeds.insert(probed.addr.name, row);
             }
 

@@ -1,8 +1,8 @@
 //! Caches the public keys of join tokens.
 //!
-//! A thousand nodes per second may join using the same few tokens. The ID of a token is derived
-//! from its key, so a cache entry can never become stale. Whether the token is still valid is
-//! checked separately, in the transaction that stores the join.
+//! A thousand nodes per second may join using the same few tokens. A token's ID is derived from its
+//! key, so a cache entry can never become stale. Whether the token is still valid is checked
+//! separately, in the transaction that stores the join.
 
 use std::collections::BTreeMap;
 

@@ -3,16 +3,16 @@
 //! These updates, called *notes* in the code, record a node's network class, the time it was last
 //! seen, or the departure of an ephemeral node. Nothing waits for them to be written. They arrive
 //! in bursts: a server shutdown, for example, can produce ten thousand at once. While the writer is
-//! busy, updates are merged into one note per node, and each SQL statement then writes several
-//! hundred notes.
+//! busy, updates are coalesced into one note per node and then written in batches of several
+//! hundred per SQL statement.
 //!
 //! A note can overtake a regular write that was queued earlier. This is harmless, because joins are
 //! never written as notes, and the broker task does not create notes for a node that is joining.
 //!
-//! When many nodes join at the same time, recording their network classes would cause a commit for
-//! every few nodes, so these notes are throttled after an initial burst. A note that records the
-//! end of a session is never throttled. It also flushes all other pending notes, so they are
-//! written before the node joins again.
+//! When many nodes join at the same time, recording their network classes would cause many small
+//! commits, so these notes are throttled after an initial burst. A note that records the end of a
+//! session is never throttled. It also flushes all other pending notes, ensuring that they are
+//! written before the node rejoins.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
-//! Stores the owners and tags of nodes and join tokens, and the passes (JWTs) that nodes joined
-//! with.
+//! Stores the owner and tags assigned to each node or join token. For a node that joined with a
+//! pass (JWT), the details of the pass are stored too.
 //!
 //! Each row is deleted together with its node or token.
 

@@ -9,7 +9,7 @@
 //!
 //! Changesets are applied with foreign keys disabled, because they already include the rows removed
 //! by cascading deletes. A changeset from an older server may have fewer columns, in which case the
-//! remaining columns keep their values.
+//! missing columns are left unchanged.
 
 pub(crate) mod joined;
 

@@ -1,8 +1,9 @@
 //! Handles registry rows that cannot be parsed.
 //!
 //! Such a row can result from a manual edit of the database, a disk fault, or a value written by a
-//! newer Meetpoint version. Only operations that need that particular row fail. List queries skip
-//! it. Each occurrence is logged with the affected row and instructions for the operator.
+//! newer Meetpoint version. Operations that need the row fail, list queries skip it, and everything
+//! else keeps working. Each occurrence is logged with the affected row and instructions for the
+//! operator.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! Stores leases, including their holders and any state that the holders have saved.
+//! Stores leases (named locks that expire unless renewed), including each lease's holder and saved
+//! state.
 
 use std::time::Duration;
 

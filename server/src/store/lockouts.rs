@@ -1,4 +1,4 @@
-//! Stores lockouts, which prevent all of a user's nodes from joining.
+//! Stores lockouts, which block any node owned by a given user from joining.
 
 use sqlx::{SqliteConnection, SqliteExecutor};
 

@@ -1,5 +1,5 @@
-//! Stores the nodes and `meetpoint login` requests that are waiting for operator approval or were
-//! recently approved.
+//! Stores pending and recently granted approval requests, both from nodes and from
+//! `meetpoint login`.
 //!
 //! Expired rows are treated as if they did not exist.
 

@@ -1,4 +1,4 @@
-//! Stores the daily quotas and credential revocations of relay users.
+//! Stores daily quotas and credential revocations for relay users.
 
 use std::collections::BTreeMap;
 

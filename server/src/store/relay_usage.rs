@@ -1,4 +1,4 @@
-//! Stores the number of bytes relayed per user and day.
+//! Stores the number of bytes relayed per user per day.
 
 use meetpoint_turn::Usage;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! Stores each cluster's seeds in the registry.
 //!
-//! Writing or deleting a seed marks the clusters as changed, so the cluster cache is reloaded after
-//! the commit. Validation is left to the service layer.
+//! Writing or deleting a seed causes the cluster cache to be reloaded after the commit. Validation
+//! is left to the service layer.
 
 use std::net::IpAddr;
 
@@ -59,18 +59,18 @@ impl SeedRow {
         !self.approved && self.reason == Some(Code::SeedInvited)
     }
 
-    /// Returns whether this is an approved public seed whose identity is still unknown.
+    /// Returns whether the seed is approved and public but has not been identified yet.
     ///
-    /// Such a seed is confirmed to be this server if a node connects here through the seed's
-    /// address.
-    pub(crate) fn awaits_arrival(&self) -> bool {
+    /// If a node then reaches this server through the seed's address, the seed is assumed to point
+    /// to this server.
+    pub(crate) fn needs_inbound_confirmation(&self) -> bool {
         let is_undecided = matches!(self.status, SeedStatus::Unverified | SeedStatus::Down);
         self.approved && self.is_public && self.public_key.is_none() && is_undecided
     }
 
-    /// Returns whether the seed is assumed to be this server because a node connected via its
-    /// address, even though no key has been verified.
-    pub(crate) fn is_presumed_own(&self) -> bool {
+    /// Returns whether the seed is assumed to point to this server. In this state, a node has
+    /// connected through the seed's address, but no key has been verified.
+    pub(crate) fn is_assumed_local(&self) -> bool {
         self.status == SeedStatus::Up && self.public_key.is_none()
     }
 }
@@ -180,7 +180,7 @@ pub(crate) async fn put(tx: &mut Tx, cluster: ClusterId, row: &SeedRow) -> Resul
     Ok(())
 }
 
-/// Stores the placement that a seed will receive when it redeems the invitation `token`.
+/// Stores the region and capacity to assign to the seed that redeems the invitation `token`.
 pub(crate) async fn set_invited_placement(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -199,7 +199,7 @@ pub(crate) async fn set_invited_placement(
     Ok(())
 }
 
-/// Returns the placement that is stored with the invitation `token`.
+/// Returns the region and capacity stored with the invitation `token`.
 pub(crate) async fn invited_placement(
     db: &mut SqliteConnection,
     cluster: ClusterId,

@@ -1,8 +1,8 @@
 //! Limits the disk space used by the registry.
 //!
-//! SQLite does not return space to the file system automatically. It keeps the pages freed by
-//! deleted rows. It also does not shrink the write-ahead log, which can grow large during a long
-//! read such as a backup.
+//! SQLite does not return space to the file system automatically. Pages freed by deleted rows stay
+//! in the database file, and the write-ahead log never shrinks after growing during a long read
+//! such as a backup.
 
 use sqlx::{AssertSqlSafe, SqliteConnection};
 use tracing::{info, warn};

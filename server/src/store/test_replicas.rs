@@ -1,7 +1,7 @@
 //! Test replicas that verify replication on every write to the registry.
 //!
-//! One replica is updated only through changesets. A second one receives the same changesets
-//! converted to the oldest schema, as a server running the first Meetpoint version would. Before
+//! One replica is updated only through changesets. A second replica simulates a server running the
+//! first Meetpoint version and receives the same changesets converted to the oldest schema. Before
 //! applying each write, this module asserts that both replicas contain the same rows as the
 //! original registry.
 

@@ -1,7 +1,6 @@
 //! Stores join tokens.
 //!
-//! The registry only contains the public key that is needed to verify a token, and never the
-//! token's secret.
+//! The registry holds only the public key needed to verify a token, never the token's secret.
 
 use meetpoint_proto::id::TokenId;
 use meetpoint_proto::name::folded_name;

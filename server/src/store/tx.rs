@@ -2,8 +2,8 @@
 //!
 //! The server caches some rows in memory (clusters and their seeds, foreign clusters, and relay
 //! users and secrets) and reacts to changes in others (removed nodes, terminated sessions and
-//! leases). The store functions that write these rows also mark them as changed in the transaction,
-//! so callers cannot forget to do so.
+//! leases). The store functions that write these rows mark them as changed automatically, so
+//! callers do not have to.
 //!
 //! The new contents of the marked rows are read within the same transaction and delivered to the
 //! service after the commit, in commit order. Changes are described in terms of rows rather than

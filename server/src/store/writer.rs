@@ -1,16 +1,16 @@
 //! The single task that writes to the registry, using group commit.
 //!
 //! The task collects all queued use cases (write operations from the service layer) and runs each
-//! one in its own savepoint within a single `BEGIN IMMEDIATE` transaction. It only responds to the
-//! callers after the commit. The next batch accumulates while a commit is waiting for the disk, so
-//! join throughput is not limited by the rate of disk syncs. If a use case fails, only its
+//! one in its own savepoint within a single `BEGIN IMMEDIATE` transaction. Callers get their
+//! responses after the commit. The next batch accumulates while a commit is waiting for the disk,
+//! so join throughput is not limited by the rate of disk syncs. If a use case fails, only its
 //! savepoint is rolled back. If the commit fails, the whole batch is rolled back and every caller
 //! gets an error.
 //!
 //! If a use case changes rows that the server caches or reacts to (see [`Tx`]), the changes are
 //! passed to the commit subscriber ([`super::Store::follow`]) in commit order. The caller gets its
-//! response once the subscriber has applied them. They are applied even if the caller has stopped
-//! waiting.
+//! response once the subscriber has applied the changes. The subscriber applies them even if the
+//! caller has stopped waiting.
 //!
 //! With replicated servers, a majority of the servers must store the batch's changeset before it is
 //! committed (see [`Replicas`]).

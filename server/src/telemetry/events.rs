@@ -4,7 +4,7 @@
 //! Each event is serialized once when it is published, and every stream sends the same bytes. The
 //! buffer has a fixed size and each reader only stores its position, so a slow reader does not
 //! block anyone else or use additional memory. If events are overwritten before a reader has seen
-//! them, the reader receives a `system:gap` event to indicate that it missed some.
+//! them, the reader receives a `system:gap` event in their place.
 //!
 //! This module does not deal with sockets or HTTP. The streaming endpoints are in
 //! `http/api/events.rs`. It does not persist events either, since durable records belong in the

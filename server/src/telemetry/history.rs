@@ -1,7 +1,7 @@
 //! Samples of key metrics from the last 24 hours, used for the charts in the dashboard.
 //!
-//! The samples are only kept in memory on the leader, so they require no disk writes or
-//! replication. The history starts over after a restart or a failover.
+//! The samples are kept in the leader's memory, so they require no disk writes or replication. The
+//! history starts over after a restart or a failover.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Suggests the closest known name for a mistyped one.
+//! Finds the closest match for a mistyped name, for "did you mean" suggestions.
 
 /// The similarity, from 0 to 1, above which a name is suggested: one or two typing errors.
 const MIN_SIMILARITY: f64 = 0.75;

@@ -1,5 +1,5 @@
-//! Determines which addresses other hosts can use to reach this machine, based on its interfaces
-//! and routes.
+//! Determines which addresses other hosts can use to reach this machine, based on the local
+//! interfaces and routes.
 
 use std::fs::read_to_string;
 use std::net::IpAddr;

@@ -86,8 +86,8 @@ async fn check_anchor(app: &App, anchor: AuditHead) -> Result<(), Problem> {
     if is_stored || anchor == dropped || anchor.seq < dropped.seq {
         return Ok(());
     }
-    let detail = "the audit log's history was replaced during a restore or recovery; \
-                  read the log again from the beginning";
+    let detail = "the cursor is no longer valid because the audit history was replaced during a \
+                  restore or recovery; start again from the beginning";
     Err(Problem::new(ProblemCode::BadCursor, detail))
 }
 

@@ -102,7 +102,8 @@ impl FromRequestParts<App> for Watcher {
                 scopes::authorize(app, parts, token).await.map_err(Denied::into_response)?;
                 Ok(Self(token))
             }
-            _ => Err(Denied::Unauthorized("the ticket is unknown, expired or already used").into_response()),
+            _ => Err(Denied::Unauthorized("the ticket is invalid, has expired or has already been used")
+                .into_response()),
         }
     }
 }

@@ -189,7 +189,7 @@ async fn try_all(app: &App) -> Vec<Check> {
 }
 
 async fn stun_answers(stun: SocketAddr) -> Check {
-    let hint = "check that the local firewall allows UDP from this machine to the --stun address";
+    let hint = "check that the firewall allows local UDP traffic to the --stun address";
     tried("stun", hint, async { binding(stun).await.unwrap_or(false) }).await
 }
 

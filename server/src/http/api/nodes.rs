@@ -390,7 +390,7 @@ pub(crate) async fn rename(
     let name = body.name.parse::<NodeName>().map_err(|error| invalid(error.to_string()))?;
     if body.name.parse::<NodeId>().is_ok() {
         return Err(invalid(
-            "must not look like a node ID, or peers would be unable to address the node by name".to_owned(),
+            "must not look like a node ID; peers would mistake the name for an ID".to_owned(),
         ));
     }
     app.service.rename_node(UnixMs::now(), &actor, &cluster, parse_id(&id)?, name).await?;

@@ -3,8 +3,8 @@
 //!
 //! The handlers parse the request and call the service, which validates and commits the change.
 //! When an operator changes a seed, the response includes a [`SeedEffect`] that predicts the impact
-//! on connected nodes. If the change makes the cluster public, nodes are upgraded to public
-//! connectivity in the background after the commit.
+//! on connected nodes. If the change makes the cluster public, nodes start discovering their public
+//! addresses in the background after the commit.
 
 pub(crate) mod drain;
 mod effect;
@@ -300,13 +300,13 @@ pub(crate) async fn put(
     let baseline = Baseline::read(&app, &cluster).await?;
     if dry_run {
         let (row, effective) = app.service.preview_put_seed(UnixMs::now(), &cluster, new).await?;
-        let effect = baseline.effect(effective).with_advice_for(&app, &row);
+        let effect = baseline.effect(effective).with_hairpin_hint(&app, &row);
         return Ok((StatusCode::OK, Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))));
     }
 
     let (row, is_new) = app.service.put_seed(UnixMs::now(), &actor, &cluster, new).await?;
     let effective = app.service.cluster(&cluster)?.effective;
-    let effect = baseline.effect(effective).with_advice_for(&app, &row);
+    let effect = baseline.effect(effective).with_hairpin_hint(&app, &row);
     Ok((upsert_status(is_new), Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))))
 }
 

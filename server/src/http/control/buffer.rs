@@ -1,7 +1,6 @@
 //! A byte buffer that frees its allocation whenever it is empty.
 //!
-//! This saves memory because a server handles many thousands of node connections, most of which are
-//! idle.
+//! A server handles many thousands of mostly idle node connections, so the memory savings add up.
 
 use std::io;
 use std::mem::MaybeUninit;

@@ -1,15 +1,15 @@
 //! Limits the number of joins in progress and tells rejected nodes when to retry.
 //!
 //! A join is in progress from the time its control connection opens until the node is admitted.
-//! Concurrent joins compete for the CPU. If the server accepts more of them than it can complete
-//! within the handshake timeout, they all time out and the work is wasted. To prevent this, the
-//! server measures how long joins take. If even the fastest recent join was slow, it lowers the
-//! limit to the number of joins it can complete in [`TARGET_TIME`]. Only successful joins are
+//! Concurrent joins compete for the CPU. If the server accepts more than it can complete within the
+//! handshake timeout, they all time out and the work is wasted. To prevent this, the server
+//! measures how long joins take. When even the fastest recent join is slow, the limit is lowered to
+//! the number of joins the server can complete in [`TARGET_TIME`]. Only successful joins are
 //! measured, so a client without credentials cannot lower the limit.
 //!
 //! Even a rejected attempt costs a TLS handshake, so retries are staggered. Each rejected node is
-//! given its own retry time, spaced to roughly match the rate at which joins complete. The node
-//! does not count being told to wait as a failure.
+//! given its own retry time, spaced to roughly match the rate at which joins complete. Nodes do not
+//! treat this kind of rejection as a failed attempt.
 
 use std::net::IpAddr;
 use std::sync::Arc;

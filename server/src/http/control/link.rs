@@ -1,11 +1,11 @@
-//! The control link, which multiplexes a server's control connections over a single connection to
-//! the leader's broker.
+//! The control link, used in replicated deployments to multiplex node connections from one server
+//! to the leader's broker over a single connection.
 //!
 //! The server that a node is connected to is called the *holding server*. It handles TLS, HTTP,
 //! WebSocket framing and keep-alives, and forwards all other messages without interpreting them.
 //! Control connections stay open if the link goes down. Once a new link is up, the holding server
-//! resumes them using resumption records that the broker sent earlier. If the holding server is
-//! itself the leader, the link is an in-process connection.
+//! resumes them from session state (resumption records) that the broker sent earlier. If the
+//! holding server is itself the leader, the link is an in-process connection.
 //!
 //! * `frames`: the messages exchanged over a link.
 //! * `follower`: the holding server's side of a link.

@@ -30,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 use utoipa::ToSchema;
 
 use self::delivery::{Delivery, Poll};
-use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, Route, admit, opening_headers};
+use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, Route, admit, handshake_headers};
 use crate::http::App;
 use crate::http::control::join_limiter::JoinPermit;
 use crate::http::middleware::extract::Body;
@@ -94,7 +94,7 @@ pub(crate) fn channel_token(headers: &HeaderMap) -> Result<&str, Problem> {
 fn unknown_channel() -> Problem {
     Problem::new(
         ProblemCode::UnknownChannel,
-        format!("the {CHANNEL_HEADER} header refers to an unknown or closed channel"),
+        format!("the channel in the {CHANNEL_HEADER} header does not exist or has been closed"),
     )
 }
 
@@ -158,7 +158,7 @@ pub(crate) async fn open(
     hop: Option<Extension<Hop>>,
     headers: HeaderMap,
 ) -> Result<(HeaderMap, Json<OpenedChannel>), Response> {
-    let opening = opening_headers(&app, source, binding, &headers).await?;
+    let opening = handshake_headers(&app, source, binding, &headers).await?;
     let source = addr::unmap(source);
     let opened = match admit(&app, source, via.as_deref()) {
         Ok(permit) => {

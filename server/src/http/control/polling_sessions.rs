@@ -1,5 +1,5 @@
-//! Carries connections to the logs add-on and the relay over HTTP long polling, for nodes on
-//! networks that block WebSockets.
+//! A long-polling transport for the logs add-on and the relay, used by nodes on networks that block
+//! WebSockets.
 //!
 //! Unlike requests on the control channel, these requests are never retried. After a failure, the
 //! node opens a new session.
@@ -63,7 +63,7 @@ impl FromRequestParts<PollingSessions> for Named {
 }
 
 fn ended() -> Problem {
-    Problem::new(ProblemCode::UnknownChannel, "the session is unknown or closed")
+    Problem::new(ProblemCode::UnknownChannel, "the session does not exist or has been closed")
 }
 
 /// The routes of sessions at `path`. The handler `open` gets [`PollingSessions`] as an extension.

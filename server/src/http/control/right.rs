@@ -1,4 +1,4 @@
-//! Closes a long-lived connection when the credential that opened it is no longer valid.
+//! Closes a long-lived connection when the credential used to open it is no longer valid.
 //!
 //! Handlers wrap their connection in [`Right::limit`] or [`Right::limit_body`]. All other
 //! long-lived connections are closed by the component that admitted them: the broker, the relay,

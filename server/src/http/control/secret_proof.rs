@@ -5,8 +5,8 @@
 //! [`meetpoint_proto::secret::channel`]. It does not replace the credential that the node must
 //! present in its join request.
 //!
-//! The response also lists the cluster's seeds, because this server may not be the cluster's home
-//! server, and only the home server can admit the node.
+//! Only the cluster's home server (the one that hosts the cluster) can admit the node. In case the
+//! node has reached a different server, the response also lists the cluster's seeds.
 
 use std::net::SocketAddr;
 

@@ -1,8 +1,9 @@
 //! HTTP endpoints for opening a link between a home server and a seed.
 //!
-//! This server accepts links in both roles: from its seeds when it is a cluster's home server, and
-//! from the home server when it acts as a seed for another server's cluster. The requests do not
-//! carry a token, because both sides authenticate with their keys during the link handshake.
+//! A server can play either role. As a cluster's home server, it accepts links from that cluster's
+//! seeds. As a seed for a cluster hosted elsewhere, it accepts links from the home server. The
+//! requests do not carry a token, because both sides authenticate with their keys during the link
+//! handshake.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -103,8 +104,8 @@ async fn serve_home(app: App, cluster: Arc<Foreign>, transport: Transport) -> Re
     if is_removed(&()) || !cache.accept_link_secret(cluster.home, secret) {
         warn!(
             cluster = %cluster.name,
-            "rejected link from home server: its cluster was removed, or too many home servers are already \
-             linked"
+            "rejected link from home server: either the cluster was removed or the limit on linked \
+             home servers has been reached"
         );
         return Ok(());
     }

@@ -1,9 +1,9 @@
 //! A server-side WebSocket that holds no buffers while it is idle.
 //!
-//! The server keeps a control connection open for every online node, and most of them are idle. The
-//! buffers in tungstenite never shrink, so this module creates tungstenite's protocol state when a
-//! message starts to arrive, feeds it one complete frame at a time, and drops it once the message
-//! is complete.
+//! The server keeps a control connection open for every online node, and most of them are idle.
+//! Because tungstenite never shrinks its buffers, this module does not keep a tungstenite context
+//! between messages. It creates a context when a message starts to arrive, passes in one complete
+//! frame at a time, and drops the context once the message is complete.
 
 use std::future::poll_fn;
 use std::io::{self, Cursor, Read, Write};
@@ -32,8 +32,8 @@ use crate::http::control::buffer::Buffer;
 
 /// The initial size of tungstenite's read buffer. Most messages are a few hundred bytes long.
 const READ_BUFFER_BYTES: usize = 512;
-/// The maximum size of a TLS record. A batch of messages is considered full once it reaches this
-/// size.
+/// The size at which a batch of messages is considered full. This matches the maximum size of a TLS
+/// record.
 const BATCH_BYTES: usize = 16 * 1024;
 
 /// An extractor for a valid WebSocket upgrade request.

@@ -3,8 +3,8 @@
 //!
 //! The WebSocket uses the same path as the control channel, so it works through any proxy that
 //! allows the control channel. Its binary messages carry the TURN-over-TCP byte stream, which may
-//! be split at arbitrary positions. The relay authenticates the client and enforces limits and
-//! timeouts.
+//! be split across messages at any point. The relay authenticates the client and enforces limits
+//! and timeouts.
 //!
 //! If the request includes [`SEED_RELAY_HEADER`], the client is connected to the relay on a seed
 //! instead of the one on this server.

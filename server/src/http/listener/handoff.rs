@@ -1,7 +1,7 @@
 //! A queue that hands connections to the HTTP listener after they have been accepted elsewhere.
 //!
 //! The connections may have been accepted by another part of this server or by a different server.
-//! Control links between replicated servers are handed over using the same type of queue.
+//! The same queue type is also used for control links between replicated servers.
 
 use tokio::sync::{mpsc, watch};
 

@@ -1,8 +1,8 @@
 //! Serves HTTP and TURN, with or without TLS, on a single port.
 //!
 //! TLS is detected from the first byte of a connection: a TLS handshake record starts with 0x16
-//! (RFC 8446, section 5.1), whereas an HTTP method never does. Unauthenticated clients can only
-//! hold a limited number of resources open, and each one has a timeout.
+//! (RFC 8446, section 5.1), whereas an HTTP method never does. Any resources that an
+//! unauthenticated client can tie up are bounded and subject to a timeout.
 
 use std::io;
 use std::net::SocketAddr;

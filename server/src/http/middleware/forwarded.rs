@@ -3,11 +3,11 @@
 //!
 //! Clients can set these headers themselves, so they are only honored on connections from a trusted
 //! proxy (`--trusted-proxy`). Each proxy appends the address from which it received the request.
-//! The client address is therefore the last one that does not belong to a trusted proxy. Any
-//! earlier addresses could be forged and are ignored.
+//! The client address is the rightmost address that does not belong to a trusted proxy. Anything to
+//! its left could be spoofed and is ignored.
 //!
-//! Most proxies set only one of the two headers and pass the other through unchanged, so a client
-//! could forge that one. If the headers disagree, the request is rejected.
+//! Most proxies set only one of the two headers and pass the other through unchanged, which leaves
+//! it open to spoofing. For this reason, a request is rejected if the two headers disagree.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -42,7 +42,9 @@ impl fmt::Display for ForwardedError {
         f.write_str(match self {
             Self::Malformed => "invalid address in the X-Forwarded-For or Forwarded header",
             Self::TooLong => "too many addresses in the X-Forwarded-For or Forwarded header (limit 32)",
-            Self::Contradiction => "the X-Forwarded-For and Forwarded headers specify different clients",
+            Self::Contradiction => {
+                "the X-Forwarded-For and Forwarded headers specify different client addresses"
+            }
         })
     }
 }

@@ -32,8 +32,8 @@ impl PlainHttp {
             *told = Some(now);
             warn!(
                 %source,
-                "received plain HTTP from a public address; tokens sent this way can be intercepted. Use \
-                 https://, or set --trusted-proxy if a proxy terminates TLS"
+                "received a plain HTTP request from a public address; tokens sent without TLS can \
+                 be intercepted. Use https://, or set --trusted-proxy if a proxy terminates TLS"
             );
         }
     }

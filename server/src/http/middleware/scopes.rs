@@ -1,7 +1,7 @@
 //! Checks whether a token is authorized for a route, based on the HTTP method and the matched path.
 //!
-//! All token extractors go through this check. The table that drives it is also used to document
-//! the scopes of each operation in the OpenAPI specification. A route that is missing from the
+//! All token extractors go through this check. The required scopes come from a table, which is also
+//! used to document each operation in the OpenAPI specification. A route that is missing from the
 //! table requires full permissions.
 
 mod table;
@@ -26,7 +26,7 @@ use crate::util::clock::UnixMs;
 /// The contract's security scheme of scoped tokens.
 pub(crate) const SCHEME: &str = "scoped";
 /// The refusal of a request beyond a token's cluster. It does not reveal whether another cluster exists.
-const BEYOND_CLUSTER: &str = "the token is restricted to one cluster and cannot access resources outside it";
+const BEYOND_CLUSTER: &str = "the token is restricted to one cluster and cannot access this resource";
 
 /// Verifies a token, and that it may use the request's route.
 pub(crate) async fn admit(app: &App, parts: &mut Parts, presented: &str) -> Result<VerifiedToken, Denied> {

@@ -1,5 +1,5 @@
-//! Detects clusters that have no relay, either because none is configured or because the seed that
-//! provides it is down.
+//! Detects clusters that have no relay, either because none is configured or because the seed
+//! running the relay is down.
 
 use std::net::IpAddr;
 

@@ -1,10 +1,9 @@
 //! Serves the dashboard at `/` from static files embedded in the binary.
 //!
 //! The files do not require authentication because they contain no server data. The page reads and
-//! modifies data through the REST API, using a token that the operator enters. It sends the token
-//! in a header and does not use cookies, so other sites cannot trigger requests with the operator's
-//! permissions. The content security policy forbids cross-origin resources, framing, and creating
-//! markup from strings.
+//! modifies data through the REST API, using a token that the operator enters. The token is sent in
+//! a header rather than a cookie, which prevents cross-site request forgery. The content security
+//! policy forbids cross-origin resources, framing, and creating markup from strings.
 
 use std::io::Write;
 use std::sync::LazyLock;

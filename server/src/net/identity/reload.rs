@@ -1,7 +1,8 @@
 //! Reloads the certificate when its files change and logs any certificate warnings.
 //!
-//! Certificate renewal tools replace the files without notifying the server, so it has to watch for
-//! changes. Reloads requested by the operator are handled in [`crate::lifecycle::config_reload`].
+//! Certificate renewal tools replace the files without notifying the server, so this module watches
+//! them for changes. Reloads requested by the operator are handled in
+//! [`crate::lifecycle::config_reload`].
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -76,8 +77,8 @@ pub(crate) fn repin(reloaded: Reloaded, data: &DataDir) {
     let Reloaded::Rekeyed { before, after } = reloaded else { return };
     warn!(
         %before, %after,
-        "the new TLS certificate uses a different key; nodes whose join token pins the old fingerprint \
-         cannot connect until they get a new token"
+        "the new TLS certificate uses a different key; nodes that pinned the old fingerprint need \
+         a new join token to connect"
     );
     if let Err(error) = secrets::repin_join_token(data, after) {
         error!(%error, "failed to update the fingerprint in the stored join token");

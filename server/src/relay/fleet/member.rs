@@ -1,10 +1,10 @@
 //! The leader's handle to a single relay. It sends requests to the relay, stores the latest status
 //! report, and detects when the relay stops responding.
 //!
-//! Any data received from a relay shows that it is alive, so a response that is queued behind other
-//! data does not cause a timeout. The timeout grows with the latency of the slowest recent
-//! response. Timeouts are counted in timer ticks instead of elapsed time, so that a pause in this
-//! process is not mistaken for a relay failure.
+//! Any data from the relay counts as a sign of life, so a response stuck behind other data does not
+//! cause a timeout. The timeout scales with the highest recent response time. Timeouts are counted
+//! in timer ticks instead of elapsed time, so that a pause in this process is not mistaken for a
+//! relay failure.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,4 +1,4 @@
-//! Handles the management requests that are sent to this machine's relay.
+//! Handles management requests for the local relay.
 //!
 //! Requests come either from the leader of this deployment, or from a *guest*, which is another
 //! server that uses this machine as a seed.

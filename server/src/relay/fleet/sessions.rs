@@ -1,8 +1,8 @@
 //! Lists and terminates allocations across all relays.
 //!
-//! The API calls each allocation a session. The high bits of a session ID identify the relay, and
-//! the low bits identify the allocation on that relay. This keeps IDs and pagination cursors valid
-//! across leader changes, and keeps IDs small on a standalone server.
+//! In the API, allocations are called sessions. The high bits of a session ID identify the relay,
+//! and the low bits identify the allocation on that relay. This keeps IDs and pagination cursors
+//! valid across leader changes, and keeps IDs small on a standalone server.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Tracks failed attempts to open a link, so that each cause is logged only once per outage.
+//! Tracks failed attempts to open a seed link so that each distinct error is logged only once per
+//! outage.
 
 /// How many distinct causes are logged during one outage.
 const MAX_CAUSES: usize = 16;

@@ -1,11 +1,11 @@
 //! The seed side of a link, which makes this machine's STUN server and relay available to home
 //! servers.
 //!
-//! When the seed is a full server, it has nodes of its own and may serve several clusters, so it
-//! needs to know where to send each STUN observation (a node's source address or new allocation).
-//! Each home server *claims* the sessions of its own nodes and only receives observations for those
-//! sessions. Because an observation can arrive before the matching claim, the most recent unclaimed
-//! observations are buffered.
+//! A seed that is also a full server has its own nodes and may serve several clusters. It must
+//! route each STUN observation (a node's source address or new allocation) to the right server. To
+//! make this possible, each home server *claims* its nodes' sessions and receives observations for
+//! those sessions only. Because an observation can arrive before the matching claim, the most
+//! recent unclaimed observations are buffered.
 
 use std::collections::BTreeMap;
 use std::io;

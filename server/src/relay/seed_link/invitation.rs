@@ -1,7 +1,7 @@
 //! Encodes and decodes seed invitations.
 //!
-//! An invitation is a single string that consists of the prefix `mpi1`, followed by the base32
-//! encoding of its fields and a checksum.
+//! An invitation is a single string: the prefix `mpi1`, followed by the base32-encoded fields and
+//! checksum.
 
 use std::str::FromStr;
 

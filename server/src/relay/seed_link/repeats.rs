@@ -1,10 +1,10 @@
 //! Filters out most node keep-alives so that they are not forwarded over the seed link.
 //!
 //! Nodes send STUN Binding requests as keep-alives, and the broker does not need them if it already
-//! knows the node's source address. A request is only dropped if it comes from the same address as
-//! the previous one and arrives at the normal keep-alive interval. Different timing means that the
-//! node is either discovering its address or returning from another server. In both cases the
-//! broker may have a different address on record, so the request is forwarded.
+//! knows the node's source address. A request is dropped when it comes from the same address as the
+//! previous one and arrives at the normal keep-alive interval. Any other timing means the node is
+//! either discovering its address or switching back from another server. In both cases the broker
+//! may have a different address on record, so the request is forwarded.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;

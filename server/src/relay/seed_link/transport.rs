@@ -72,7 +72,7 @@ pub(crate) async fn dial(to: &SeedAddr, path: &str) -> io::Result<(Transport, Ip
     ips.sort_by_key(IpAddr::is_ipv6);
 
     let host = to.host.to_string();
-    let mut failure = io::Error::other("the host has no public address");
+    let mut failure = io::Error::other("the host does not resolve to a public address");
     let mut addresses: Vec<SocketAddr> = ips.iter().map(|ip| SocketAddr::new(*ip, to.port)).collect();
     while let Some(preferred) = addresses.first().copied() {
         let dial = Dial::new(&host, to.port).addresses(&addresses).timeout(CONNECT_TIMEOUT);

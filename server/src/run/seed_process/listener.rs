@@ -140,8 +140,8 @@ impl Shared {
             }
             _ => (
                 StatusCode::BAD_REQUEST,
-                "this seed only forwards TLS connections; use https://, and configure any proxy in front of \
-                 it for TCP passthrough",
+                "this seed only forwards TLS connections; use https://, and if the seed is behind \
+                 a proxy, enable TCP passthrough",
             ),
         };
         (status, Json(json!({ "detail": detail }))).into_response()

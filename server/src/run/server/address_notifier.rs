@@ -1,7 +1,7 @@
-//! Notifies nodes when the addresses of this server change.
+//! Notifies nodes when this server's addresses change.
 //!
-//! This task also warns the operator if the hostname configured as this server's seed address no
-//! longer resolves to this server.
+//! This task also warns the operator if the server's own seed hostname starts resolving to a
+//! different machine.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -89,7 +89,7 @@ impl Background {
         supervisor.spawn_essential("relay monitor", relays.map(drop));
         let links = Arc::clone(&self.linker).run(self.seed_timing.settle);
         supervisor.spawn_essential("seed links", stop.clone().run_until_cancelled_owned(links).map(drop));
-        let lookups = async move { self.linker.sites.follow(&self.linker.service).await };
+        let lookups = async move { self.linker.sites.run(&self.linker.service).await };
         supervisor
             .spawn_essential("seed resolver", stop.clone().run_until_cancelled_owned(lookups).map(drop));
         supervisor.spawn_essential("revocation push", self.revocation_pusher.run(stop.clone()));

@@ -106,10 +106,10 @@ pub enum RunError {
     Stuck,
     /// This server has founded a Raft group of its own, while another group still counts it as a member.
     #[error(
-        "this server created a new Raft group because it was started without --join on an empty or \
-         restored data directory, but other servers still list this address as a member of their \
-         existing group. To keep this server's data, stop the other servers and restart this one. \
-         To join their group instead, {}, and restart with --join and an empty data directory",
+        "this server was started without --join on an empty or restored data directory, so it \
+         created a new Raft group. However, other servers still list its address as a member of \
+         their existing group. To keep this server's data, stop the other servers and restart this \
+         one. To join their group instead, {}, and restart with --join and an empty data directory",
         MoveAside("the data directory")
     )]
     SecondService,
@@ -122,6 +122,9 @@ pub enum RunError {
     )]
     Removed,
     /// The other servers have lost changes of this one's registry. It has kept a copy, and rejoins them when it is started again.
-    #[error("this server has changes that the other servers lost; restart it to rejoin them")]
+    #[error(
+        "this server has diverged: it has changes that the other servers lost; restart this server \
+         to rejoin the group"
+    )]
     Diverged,
 }

@@ -22,7 +22,7 @@ use crate::net::addresses::check_public_host;
 use crate::net::identity::Identity;
 use crate::seeds::registrar::Registrar;
 use crate::seeds::seed_identity::SeedIdentity;
-use crate::seeds::{self, Here, Verdict};
+use crate::seeds::{self, LocalAddrs, Verdict};
 use crate::service::broker_channel::BrokerHandle;
 use crate::service::restore;
 use crate::service::{
@@ -78,8 +78,8 @@ pub(super) async fn decide(config: &ServeConfig, sockets: &Sockets) -> Result<Ne
     check_public_host(config).await?;
     let seeds = seeds::resolve(config, sockets.http_addr.port()).await;
     let machine = machine_ips();
-    let here = Here { http: sockets.http_addr, external_ip: sockets.external(), machine: &machine };
-    let verdict = seeds::judge(kind, config, &seeds, &here)?;
+    let local = LocalAddrs { http: sockets.http_addr, external_ip: sockets.external(), machine: &machine };
+    let verdict = seeds::validate(kind, config, &seeds, &local)?;
     if config.register_with.is_some() && (config.seeds.is_empty() || verdict.own.is_none()) {
         return Err(ConfigError::RegisterWhom { is_final: config.seeds.is_empty() }.into());
     }
@@ -144,7 +144,7 @@ pub(super) async fn establish(
     service::establish_others(store, now, &verdict.seeds).await?;
     established.map_err(|error| match error {
         ServiceError::ClusterRule(code) => {
-            let reason = "based on the seeds from both the command line and the API".to_owned();
+            let reason = "this check includes seeds added through the API".to_owned();
             ConfigError::Cluster { kind, code, reason }.into()
         }
         error => StartError::from(error),
@@ -186,8 +186,8 @@ pub(super) async fn open_service(
         service.limit_cluster(now, &Actor::SERVER, DEFAULT_CLUSTER, Some(admit_relayed), None).await?;
     } else if service.cluster(DEFAULT_CLUSTER).is_ok_and(|cluster| cluster.limits.admit_relayed) {
         info!(
-            "nodes without UDP connectivity are allowed to join (setting kept from a previous \
-             run); use --admit-relayed=false to disable this"
+            "nodes without UDP connectivity are allowed to join (enabled in a previous run); use \
+             --admit-relayed=false to turn this off"
         );
     }
     Ok(Arc::new(service))

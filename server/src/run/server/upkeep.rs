@@ -1,7 +1,7 @@
 //! Periodically removes expired data.
 //!
-//! This includes relay secrets that no credential depends on anymore, ephemeral nodes that did not
-//! reconnect after a restart, old audit log entries, and expired add-on data.
+//! This includes relay secrets that are no longer needed to verify any credentials, ephemeral nodes
+//! that did not reconnect after a restart, old audit log entries, and expired add-on data.
 
 use std::time::Duration;
 
@@ -68,7 +68,7 @@ impl Upkeep {
         loop {
             tick.tick().await;
             if let Err(error) = self.app.service.drop_unneeded_relay_secrets(UnixMs::now()).await {
-                warn!(%error, "failed to remove obsolete TURN credential secret; it is still accepted");
+                warn!(%error, "failed to remove obsolete TURN credential secret; the secret remains valid");
                 sleep(RETIRE_PAUSE).await;
             }
         }

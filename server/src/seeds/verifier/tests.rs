@@ -27,7 +27,7 @@ struct Scan {
     network: (ClusterNetwork, EffectiveNetwork),
     approved: bool,
     registered_from: Option<IpAddr>,
-    patience: Duration,
+    probe_timeout: Duration,
 }
 
 impl Scan {
@@ -38,7 +38,7 @@ impl Scan {
             network: (ClusterNetwork::Dynamic, EffectiveNetwork::Private),
             approved: true,
             registered_from: None,
-            patience: Duration::from_millis(200),
+            probe_timeout: Duration::from_millis(200),
         }
     }
 
@@ -66,13 +66,14 @@ impl Scan {
             placement: Default::default(),
             is_draining: false,
         };
-        let (network, patience, cooldown) = (self.network, self.patience, Arc::clone(&self.cooldown));
+        let (network, probe_timeout, cooldown) =
+            (self.network, self.probe_timeout, Arc::clone(&self.cooldown));
         Attempt {
             row,
             cluster_key: seed_identity.public_key(),
             network,
             number: 0,
-            patience,
+            probe_timeout,
             seed_identity: Arc::new(seed_identity),
             cooldown,
         }
@@ -140,10 +141,10 @@ async fn a_closed_port_looks_like_a_silent_one() {
     for is_open in [false, true] {
         let (listener, at) = silent_service("127.0.0.1").await;
         let _open = is_open.then_some(listener);
-        let scan = Scan { patience: Duration::from_secs(2), ..Scan::new() };
+        let scan = Scan { probe_timeout: Duration::from_secs(2), ..Scan::new() };
         let started = Instant::now();
         let Outcome::Checked(checked) = scan.attempt(at).run().await else { panic!("it was not asked") };
         assert_eq!(code(&checked), Some(Code::SeedUnreachable));
-        assert!(started.elapsed() >= scan.patience, "open: {is_open}");
+        assert!(started.elapsed() >= scan.probe_timeout, "open: {is_open}");
     }
 }

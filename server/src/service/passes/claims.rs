@@ -55,7 +55,7 @@ impl<'a> Unverified<'a> {
         let TokenData { header, claims } = decode(text)
             .filter(|jwt| signature::scheme(jwt.header.alg).is_some() && jwt.header.crit.is_none())
             .ok_or_else(|| {
-                bad("expected a JWT signed with EdDSA, ES256 or RS256 and without a `crit` header")
+                bad("expected a JWT signed with EdDSA, ES256 or RS256; the `crit` header is not supported")
             })?;
         Ok(Self { text, header, claims: Claims::parse(&claims)? })
     }
@@ -142,8 +142,8 @@ impl Claims {
             |room: &String| room == "*" || room.strip_suffix('*').unwrap_or(room).parse::<NodeName>().is_ok();
         if rooms.len() > MAX_PASS_ROOMS || !rooms.iter().all(is_room) {
             return Err(bad(format!(
-                "`rooms` must contain at most {MAX_PASS_ROOMS} names, each made of letters, digits, '.', \
-                 '_' or '-' with an optional trailing '*'"
+                "`rooms` must contain at most {MAX_PASS_ROOMS} names, each consisting of letters, \
+                 digits, '.', '_' or '-' with an optional trailing '*'"
             )));
         }
         let terms = PassTerms { rooms, until_unix_s: self.until_unix_s() };

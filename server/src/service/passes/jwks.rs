@@ -3,9 +3,9 @@
 //! The most recently fetched keys are stored in the registry, so they remain available during a
 //! backend outage, even after a restart or a leader change.
 //!
-//! Fetches are rate limited. If a pass (JWT) is not signed by any known key, verification waits for
+//! Fetches are rate limited. If a pass (JWT) is signed with an unknown key, verification waits for
 //! the next fetch instead of failing immediately. Otherwise, an attacker could exhaust the rate
-//! limit with forged passes and get valid passes rejected after a key rotation.
+//! limit with forged passes and cause valid passes to be rejected after a key rotation.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -136,7 +136,7 @@ pub(crate) fn parse_url(text: &str) -> Result<Url, &'static str> {
         is_protected && url.username().is_empty() && url.password().is_none() && text.len() <= MAX_URL_BYTES
     };
     Url::parse(text).ok().filter(is_allowed).ok_or(
-        "expected an https:// URL without a username or password (http:// is only allowed for localhost)",
+        "expected an https:// URL without a username or password (http:// is allowed only for localhost)",
     )
 }
 

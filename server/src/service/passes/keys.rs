@@ -28,8 +28,8 @@ const IDENTIFIERS: [(Algorithm, &[u8]); 3] = [
 /// Reads all sections `PUBLIC KEY`.
 pub(crate) fn from_pem(text: &str) -> Result<Vec<IssuerKey>, &'static str> {
     if text.contains("PRIVATE KEY") || !text.contains("BEGIN PUBLIC KEY") {
-        return Err("expected a PEM public key (BEGIN PUBLIC KEY), without a private key; extract the \
-             public key with `openssl pkey -in FILE -pubout`");
+        return Err("expected only a PEM public key (BEGIN PUBLIC KEY); do not include the private \
+                    key. Extract the public key with `openssl pkey -in FILE -pubout`");
     }
     let keys: Option<Vec<IssuerKey>> = SubjectPublicKeyInfoDer::pem_slice_iter(text.as_bytes())
         .map(|der| from_der(der.ok()?.as_ref()))

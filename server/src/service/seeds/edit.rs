@@ -1,8 +1,11 @@
-//! Edits a cluster's seeds and validates the result.
+//! Adds, updates and removes a cluster's seeds (the addresses that nodes connect to), and validates
+//! the result.
 //!
-//! Each edit is a synchronous function over the cluster's complete set of seeds. [`apply`] runs it
-//! inside a transaction, and dry runs use the same functions on a copy. An edit is accepted only if
-//! the approved seeds still yield a valid effective network type for the cluster.
+//! Each edit is a synchronous function that modifies an in-memory map of the cluster's seeds.
+//! [`apply`] runs an edit inside a transaction and saves the changes. A dry run calls the same
+//! function on a copy of the map. An edit is rejected if it would leave the approved seeds
+//! incompatible with the cluster's network type, for example by adding a public seed to a private
+//! cluster.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -26,8 +29,8 @@ use crate::util::clock::UnixMs;
 
 /// The maximum number of seeds per cluster that may be awaiting approval.
 ///
-/// They are counted separately from approved seeds, so that someone with a join token cannot
-/// exhaust the operator's quota.
+/// Pending seeds have their own limit so that someone with a join token cannot use up the slots for
+/// approved seeds.
 pub(super) const MAX_PENDING: usize = 32;
 
 /// A cluster's seeds, keyed by name.
@@ -50,7 +53,7 @@ impl<T> Edited<T> {
     }
 }
 
-/// Returns a seed's name in its registered casing, or `name` itself if there is no such seed.
+/// Returns `name` with the same casing as the stored seed, or unchanged if there is no such seed.
 ///
 /// Names are compared case-insensitively, but an exact match is preferred.
 pub(in crate::service) fn registered_name(seeds: &Seeds, name: &SeedName) -> SeedName {
@@ -58,7 +61,7 @@ pub(in crate::service) fn registered_name(seeds: &Seeds, name: &SeedName) -> See
     candidates.max_by_key(|known| *known == name).unwrap_or(name).clone()
 }
 
-/// Loads a cluster's seeds, runs `edit` on them, and stores the differences.
+/// Loads a cluster's seeds, runs `edit` on them, and saves any changes.
 ///
 /// Nothing is written if the edit fails or if its result violates the cluster's rules.
 pub(in crate::service) async fn apply<T>(
@@ -99,7 +102,8 @@ pub(in crate::service) fn effective<'a>(
     rules::effective(kind, &facts)
 }
 
-/// Checks `seeds` against the cluster's rules, and attributes any violation to `seed`.
+/// Checks that `seeds` is compatible with the cluster's network type. If not, the error names
+/// `seed` as the cause.
 fn check_rules(
     kind: ClusterNetwork,
     seeds: &Seeds,
@@ -112,23 +116,23 @@ fn check_rules(
     }
 }
 
-/// Returns the initial row for a seed at `addr`. `before` is the existing row with the same name,
-/// if any.
+/// Returns the row to start from when adding or replacing the seed at `addr`. `existing` is the
+/// stored row with the same name, if any.
 ///
 /// If the host and port are unchanged, the existing row is reused. Otherwise, the seed starts out
 /// unapproved and unverified, and only the fields that do not depend on its address are kept.
-pub(in crate::service) fn fresh(addr: SeedAddr, before: Option<&SeedRow>, now: UnixMs) -> SeedRow {
-    if let Some(before) = before
-        && is_same_endpoint(&before.addr, &addr)
+pub(in crate::service) fn base_row(addr: SeedAddr, existing: Option<&SeedRow>, now: UnixMs) -> SeedRow {
+    if let Some(existing) = existing
+        && is_same_endpoint(&existing.addr, &addr)
     {
-        return SeedRow { addr, ..before.clone() };
+        return SeedRow { addr, ..existing.clone() };
     }
 
     SeedRow {
         addr,
         is_public: false,
-        created_ms: before.map_or(now.0, |before| before.created_ms),
-        origin: before.map_or(SeedOrigin::Operator, |before| before.origin),
+        created_ms: existing.map_or(now.0, |existing| existing.created_ms),
+        origin: existing.map_or(SeedOrigin::Operator, |existing| existing.origin),
         approved: false,
         declared: None,
         public_key: None,
@@ -136,17 +140,18 @@ pub(in crate::service) fn fresh(addr: SeedAddr, before: Option<&SeedRow>, now: U
         reason: None,
         verified_ms: None,
         registered_from: None,
-        issued_ms: before.and_then(|before| before.issued_ms),
-        placement: before.map(|before| before.placement.clone()).unwrap_or_default(),
-        is_draining: before.is_some_and(|before| before.is_draining),
+        issued_ms: existing.and_then(|existing| existing.issued_ms),
+        placement: existing.map(|existing| existing.placement.clone()).unwrap_or_default(),
+        is_draining: existing.is_some_and(|existing| existing.is_draining),
     }
 }
 
-/// Applies a change to a placement, as described at [`NewSeed::placement`].
-pub(super) fn placed(before: Placement, change: Placement) -> Placement {
+/// Merges an update into a seed's region and capacity. A field that is `None` keeps its current
+/// value, and an empty region or a capacity of 0 clears the field.
+pub(super) fn merge_placement(current: Placement, update: Placement) -> Placement {
     Placement {
-        region: change.region.or(before.region).filter(|region| !region.is_empty()),
-        capacity: change.capacity.or(before.capacity).filter(|capacity| *capacity > 0),
+        region: update.region.or(current.region).filter(|region| !region.is_empty()),
+        capacity: update.capacity.or(current.capacity).filter(|capacity| *capacity > 0),
     }
 }
 
@@ -162,7 +167,8 @@ fn reset_verification(row: &mut SeedRow) {
     row.verified_ms = None;
 }
 
-/// Adds or replaces a seed whose host resolves to `ips`. Returns the seed and whether it is new.
+/// Adds or replaces a seed. `ips` contains the resolved addresses of its host. Returns the seed and
+/// whether it was newly added.
 pub(super) fn put(
     kind: ClusterNetwork,
     seeds: &mut Seeds,
@@ -173,11 +179,11 @@ pub(super) fn put(
     let NewSeed { mut addr, declared, public_key, approved, placement } = new;
     addr.name = registered_name(seeds, &addr.name);
     check_address(seeds, &addr)?;
-    let facts = check_seed(&addr, declared, ips)?;
+    let facts = check_address_class(&addr, declared, ips)?;
 
-    let before = seeds.get(&addr.name);
-    let is_new = before.is_none();
-    let mut row = fresh(addr, before, now);
+    let existing = seeds.get(&addr.name);
+    let is_new = existing.is_none();
+    let mut row = base_row(addr, existing, now);
     if public_key.is_some() && public_key != row.public_key {
         row.public_key = public_key;
         reset_verification(&mut row);
@@ -185,7 +191,7 @@ pub(super) fn put(
     row.declared = declared;
     row.is_public = facts.public;
     row.approved = approved;
-    row.placement = placed(row.placement, placement);
+    row.placement = merge_placement(row.placement, placement);
 
     check_candidate(kind, seeds, &row, ips)?;
     seeds.insert(row.addr.name.clone(), row.clone());
@@ -214,7 +220,7 @@ pub(super) fn approve(
     Ok(row)
 }
 
-/// Removes a seed and returns its last state.
+/// Removes a seed and returns the removed row.
 pub(super) fn delete(
     kind: ClusterNetwork,
     seeds: &mut Seeds,
@@ -225,7 +231,7 @@ pub(super) fn delete(
     Ok(removed)
 }
 
-/// Applies a server's request to register itself. Returns the seed and whether it is new.
+/// Applies a self-registration request from another server. Returns the seed and whether it is new.
 ///
 /// The caller must have verified the signatures.
 pub(super) fn register(
@@ -240,35 +246,35 @@ pub(super) fn register(
     addr.name = registered_name(seeds, &addr.name);
     let issued_ms = i64::try_from(issued_unix_ms).unwrap_or(i64::MAX);
 
-    let before = seeds.get(&addr.name);
-    let is_new = before.is_none();
-    if let Some(known) = before {
-        if known.public_key != Some(public_key) {
+    let existing = seeds.get(&addr.name);
+    let is_new = existing.is_none();
+    if let Some(current) = existing {
+        if current.public_key != Some(public_key) {
             return Err(ServiceError::SeedNameTaken(addr.name));
         }
 
         // Timestamps must increase, so that an old registration cannot be replayed.
-        if known.issued_ms.is_some_and(|last_ms| last_ms >= issued_ms) {
+        if current.issued_ms.is_some_and(|last_ms| last_ms >= issued_ms) {
             return Err(ServiceError::StaleRegistration);
         }
 
-        if known.approved || known.origin != SeedOrigin::Own {
+        if current.approved || current.origin != SeedOrigin::Own {
             // Only an operator may modify this seed. The registering server may resend its
             // registration but cannot change it.
-            if !is_same_endpoint(&known.addr, &addr) || known.declared != declared {
+            if !is_same_endpoint(&current.addr, &addr) || current.declared != declared {
                 return Err(ServiceError::SeedApproved(addr.name));
             }
 
-            let row = SeedRow { issued_ms: Some(issued_ms), ..known.clone() };
+            let row = SeedRow { issued_ms: Some(issued_ms), ..current.clone() };
             seeds.insert(addr.name, row.clone());
             return Ok((row, false));
         }
     }
 
     check_address(seeds, &addr)?;
-    let facts = check_seed(&addr, declared, ips)?;
+    let facts = check_address_class(&addr, declared, ips)?;
 
-    let mut row = fresh(addr, before, now);
+    let mut row = base_row(addr, existing, now);
     if row.public_key != Some(public_key) {
         reset_verification(&mut row);
     }
@@ -287,7 +293,7 @@ pub(super) fn register(
 }
 
 /// Returns a copy of `seed` with the verification result applied.
-pub(super) fn with_check_result(
+pub(super) fn with_verification_result(
     kind: ClusterNetwork,
     seeds: &Seeds,
     seed: &SeedRow,
@@ -306,11 +312,11 @@ pub(super) fn with_check_result(
             }
             Err(code) => (SeedStatus::Refused, Some(code)),
         },
-        Checked::Arrived if seed.awaits_arrival() => (SeedStatus::Up, None),
+        Checked::Arrived if seed.needs_inbound_confirmation() => (SeedStatus::Up, None),
         Checked::Arrived => (seed.status, seed.reason),
-        // A server behind a router without hairpinning can never reach its own public address, so
-        // this failure is expected.
-        Checked::Failed { code: Code::SeedUnreachable, .. } if seed.is_presumed_own() => (seed.status, None),
+        // This seed is assumed to point to this server. The failure is expected, because a server
+        // cannot reach its own public address if its router does not support hairpinning.
+        Checked::Failed { code: Code::SeedUnreachable, .. } if seed.is_assumed_local() => (seed.status, None),
         Checked::Failed { code, is_down: true } => (SeedStatus::Down, Some(code)),
         // An isolated failure may be due to packet loss, so it does not change the status.
         Checked::Failed { is_down: false, .. } if seed.status == SeedStatus::Up => (SeedStatus::Up, None),
@@ -322,8 +328,8 @@ pub(super) fn with_check_result(
     row
 }
 
-/// Checks that a seed's currently resolved addresses are consistent with its declared network type
-/// and the cluster's rules.
+/// Checks that the addresses a seed now resolves to are compatible with both the seed's declared
+/// network type and the cluster's network type.
 fn check_resolved_ips(
     kind: ClusterNetwork,
     seeds: &Seeds,
@@ -342,7 +348,7 @@ fn check_resolved_ips(
 
 /// Checks that a seed has no special-purpose addresses, and that its addresses match its declared
 /// network type.
-fn check_seed(
+fn check_address_class(
     seed: &SeedAddr,
     declared: Option<NetworkType>,
     ips: &[IpAddr],
@@ -357,9 +363,9 @@ fn check_seed(
     rules::seed_check(declared, class(ips)).map_err(rejection)
 }
 
-/// Checks the cluster's rules as if `row` were approved.
+/// Checks that `row` would be compatible with the cluster's network type once approved.
 ///
-/// This rejects a seed up front if it could never be approved later.
+/// This way, a seed that could never be approved is rejected up front.
 fn check_candidate(
     kind: ClusterNetwork,
     seeds: &Seeds,
@@ -371,8 +377,8 @@ fn check_candidate(
     check_rules(kind, &candidate, &row.addr, || describe(ips))
 }
 
-/// Checks that no other approved seed uses the same host and port, because both would refer to the
-/// same server. Unapproved seeds do not reserve an address.
+/// Rejects `addr` if another approved seed has the same host and port, since the two seeds would
+/// point to the same server. Unapproved seeds do not reserve an address.
 pub(super) fn check_address(seeds: &Seeds, addr: &SeedAddr) -> Result<(), ServiceError> {
     let conflict = seeds
         .values()

@@ -1,9 +1,9 @@
 //! Creates seed invitations and decides whether to accept a link from a seed.
 //!
 //! An invitation is a single-use join token that has the `seed` scope and is tied to one seed name.
-//! Unlike a seed that uses an ordinary token with that scope, an invited seed does not need
-//! separate approval. The seed generates its own key, which is pinned when the first link is
-//! established. Until then, the seed is not counted as one of the cluster's seeds.
+//! A seed that registers with an ordinary `seed` token needs operator approval, but an invited seed
+//! does not. The seed generates its own key, which is pinned when the first link is established.
+//! Until then, the seed has no effect on the cluster.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -17,7 +17,9 @@ use meetpoint_proto::{
     ClusterNetwork, Code, NetworkType, PublicKey, SeedAddr, SeedName, SeedStatus, TokenScope, addr,
 };
 
-use super::edit::{Seeds, apply, check_address, check_count, fresh, placed, put, registered_name};
+use super::edit::{
+    Seeds, apply, base_row, check_address, check_count, merge_placement, put, registered_name,
+};
 use super::{AuditedEdit, NewSeed};
 use crate::relay::seed_link::handshake::Enrolment;
 use crate::relay::seed_link::invitation::SeedInvitation;
@@ -229,7 +231,7 @@ fn link(
     let addr = address(name, known.map(|seed| &seed.addr), request)
         .ok_or(ServiceError::ClusterRule(Code::SeedAddressRefused))?;
     check_address(seeds, &addr)?;
-    let row = fresh(addr, known, now);
+    let row = base_row(addr, known, now);
     let row = SeedRow {
         is_public: true,
         approved: true,
@@ -237,7 +239,7 @@ fn link(
         status: SeedStatus::Up,
         reason: None,
         verified_ms: Some(now.0),
-        placement: placed(of_invitation, row.placement),
+        placement: merge_placement(of_invitation, row.placement),
         ..row
     };
     seeds.insert(row.addr.name.clone(), row.clone());

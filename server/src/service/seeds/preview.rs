@@ -1,7 +1,7 @@
 //! Dry runs of seed edits.
 //!
-//! A dry run uses the same edit function as the real operation, so it fails for the same reasons.
-//! It operates on a copy of the cluster's seeds.
+//! A dry run uses the same edit function as the real operation, so the same validation applies, but
+//! it works on a copy of the cluster's seeds.
 
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork};
 

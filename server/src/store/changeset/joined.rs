@@ -1,5 +1,5 @@
-//! Merges the changesets from a burst of joins into one that contains only the final version of
-//! each row.
+//! Merges the changesets from a burst of joins into a single changeset that contains only the final
+//! version of each row.
 //!
 //! Applying the changesets individually would rewrite the same database pages many times. It would
 //! also write each node's row twice: once for the join, and again when its network class is

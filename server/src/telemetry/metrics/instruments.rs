@@ -8,9 +8,9 @@
 //!
 //! Counters are initialized to zero at startup. Otherwise, a series would first appear with the
 //! value 1, which Prometheus does not count as an increase, and alerts would miss the first
-//! occurrence. Ratios would also be undefined until both series existed. HTTP request counters are
-//! the exception, because there is one series for each combination of route, method and status, and
-//! most of them would stay at zero forever.
+//! occurrence. A ratio of two counters would also be undefined until both had been incremented.
+//! HTTP request counters are the exception, because there is one series for each combination of
+//! route, method and status, and most of them would stay at zero forever.
 
 use std::sync::Arc;
 use std::time::Duration;

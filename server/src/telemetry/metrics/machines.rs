@@ -58,8 +58,8 @@ pub(super) fn register(registry: &mut Registry, machines: &[ShardState]) {
     let help = "Relayed payload bytes by direction";
     let bytes = relays().flat_map(|relay| by_direction(relay, |traffic| traffic.bytes));
     counters(registry, "relay_bytes", help, bytes);
-    let help = "Datagrams relayed in the kernel (--relay-kernel) in either direction, a subset of all \
-                relayed datagrams";
+    let help = "Datagrams relayed in the kernel (--relay-kernel) in either direction; also \
+                included in the total of relayed datagrams";
     let in_kernel: Counter = Counter::default();
     in_kernel.inc_by(relays().map(|relay| relay.offloaded.packets).sum());
     registry.register("relay_kernel_packets", help, in_kernel);

@@ -1,4 +1,4 @@
-//! The NAT type labels for the metrics that count introduction outcomes.
+//! NAT type labels for the metrics on introductions (connection attempts between two nodes).
 
 use meetpoint_broker::TicketSide;
 use meetpoint_proto::{Allocator, Filtering, Mapping, NetworkClass};

@@ -60,7 +60,8 @@ pub(super) fn register_lag(registry: &mut Registry, lag: Option<Lag>) {
 pub(super) fn register_disk(registry: &mut Registry, dir: &Path, troubles: &Troubles) {
     let help = "1 if disk writes are stalled on this replicated server, otherwise 0";
     gauge(registry, "disk_hung", help, Some(troubles.is_disk_hung().into()));
-    let help = "Copies kept in the data directory because they contain changes that the other servers lost";
+    let help = "Number of diverged copies saved in the data directory (each contains changes that \
+                the other servers lost)";
     gauge(registry, "diverged_copies", help, Some(troubles.diverged.lock().len() as u64));
     gauge(
         registry,

@@ -1,4 +1,4 @@
-//! Endpoints for locking users out of a cluster and unlocking them.
+//! Endpoints for locking users out of a cluster and restoring their access.
 
 use axum::Json;
 use axum::extract::State;

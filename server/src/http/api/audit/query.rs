@@ -1,4 +1,4 @@
-//! Query parameters of the audit log endpoint.
+//! Query parameters for the audit log endpoint.
 
 use meetpoint_proto::number::unix_ms;
 use serde::Deserialize;

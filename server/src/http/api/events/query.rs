@@ -1,4 +1,4 @@
-//! Query parameters and request headers of the event stream endpoint.
+//! Query parameters and request headers for the event stream endpoint.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

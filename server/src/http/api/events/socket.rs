@@ -1,6 +1,6 @@
 //! WebSocket transport for events. Each text frame contains one event envelope.
 //!
-//! Clients may only send pings and reply to the server's pings.
+//! The only messages a client may send are pings and pongs.
 
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::Response;
@@ -33,7 +33,7 @@ async fn serve(app: App, right: Right, mut socket: WebSocket, mut stream: Stream
     let sent = right.limit(app, send_events(&mut socket, &mut stream)).await;
     let end = match sent.unwrap_or(Err(frames::REVOKED)) {
         Ok(()) if !stream.shutdown.is_cancelled() => {
-            End::Close(close_code::NORMAL, "requested duration elapsed")
+            End::Close(close_code::NORMAL, "stream reached its requested duration")
         }
         Ok(()) => frames::STOPPING,
         Err(end) => end,

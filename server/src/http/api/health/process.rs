@@ -1,8 +1,9 @@
-//! Per-process endpoints of replicated servers: `/healthz`, `/readyz` and `/metrics`.
+//! Endpoints that report on an individual server in a replicated deployment: `/healthz`, `/readyz`
+//! and `/metrics`.
 //!
-//! The leader serves these endpoints as part of the REST API. A follower forwards these requests to
-//! the leader like any others. Because the response must describe the follower's own process, the
-//! leader then fetches it from that follower (see
+//! The leader serves these endpoints as part of the REST API. A follower forwards requests for them
+//! to the leader, as it does all API requests. However, the response has to describe the follower,
+//! so the leader calls back to the follower to get the data (see
 //! [`crate::http::api::servers::ask_forwarding_server`]). When there is no leader, each server
 //! handles these three endpoints itself and rejects all other requests.
 

@@ -1,8 +1,8 @@
 //! Readiness check for the relay: the server creates two allocations and sends a datagram from one
 //! to the other.
 //!
-//! The allocations use a reserved username, so they do not count toward any real user's quota. A
-//! relay that rejects the allocations because it is at capacity is still considered ready.
+//! The allocations use a reserved username, so they do not count toward any real user's quota. If
+//! the relay rejects them because it is at capacity, the check still passes.
 
 use std::io;
 use std::net::SocketAddr;

@@ -142,8 +142,8 @@ impl NewInvitation {
         }
         if self.offers.len() > MAX_OFFERS || !self.offers.iter().all(|offer| is_offer(offer)) {
             return invalid(
-                "offers: expected at most 16 entries of the form NAME=ADDRESS (such as ssh=22), each with \
-                 up to 256 ASCII characters and no spaces",
+                "offers: expected at most 16 entries of the form NAME=ADDRESS (such as ssh=22); \
+                 each entry must be at most 256 ASCII characters long, with no spaces",
             );
         }
         Ok(Duration::from_secs(seconds))

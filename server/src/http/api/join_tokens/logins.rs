@@ -1,4 +1,4 @@
-//! The endpoint that `meetpoint login` calls to register a join token for the machine.
+//! Endpoint called by `meetpoint login` to register a per-machine join token.
 
 use std::fmt::Display;
 use std::net::SocketAddr;

@@ -191,7 +191,7 @@ impl NewTokenBody {
         let needs_approval = self.approval.unwrap_or_default();
         if needs_approval && scope == Some(TokenScope::Seed) {
             return Err(invalid(
-                "approval: not supported for seed tokens, because self-registered seeds always need approval",
+                "approval: cannot be set on a seed token; self-registered seeds always require approval",
             ));
         }
         let lifetime_ms = self.expires_in_s.and_then(|s| i64::try_from(s.saturating_mul(1000)).ok());

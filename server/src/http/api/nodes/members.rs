@@ -1,4 +1,4 @@
-//! Endpoint for listing the nodes that run the cluster layer add-on.
+//! Endpoint for listing cluster members (nodes running the cluster layer add-on).
 //!
 //! Each node's state is derived from what the other nodes report about it.
 

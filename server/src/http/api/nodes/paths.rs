@@ -220,8 +220,8 @@ impl PairView {
             text = format!("{text}; but {}", black_hole.explanation());
         }
         if known.has_unused_ipv6() {
-            text += "; both nodes have IPv6 but do not use it to reach the server (giving the server an IPv6 \
-                     address would let them connect without NAT)";
+            text += "; both nodes have IPv6 but reach the server over IPv4 (giving the server an \
+                     IPv6 address would let them connect without NAT)";
         }
         for node in &nodes {
             if let Some(refused) = &node.refused {

@@ -1,4 +1,4 @@
-//! Query parameters of the node endpoints.
+//! Query parameters for the node endpoints.
 
 use std::num::NonZeroU16;
 

@@ -1,8 +1,8 @@
 //! Selects the best relays for a client and formats them as WebRTC `RTCIceServer` entries (RFC
 //! 7064, RFC 7065).
 //!
-//! The URLs are not derived from the request's `Host` header, because a backend often reaches the
-//! server at an address that its users cannot reach.
+//! The URLs are not derived from the request's `Host` header, because the request often comes from
+//! an application backend, which may use an address that end users cannot reach.
 
 mod ranking;
 

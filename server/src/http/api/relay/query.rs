@@ -1,4 +1,4 @@
-//! Path and query parameters of the relay quota, revocation and usage endpoints.
+//! Path and query parameters for the relay quota, revocation and usage endpoints.
 
 use serde::Deserialize;
 use utoipa::IntoParams;

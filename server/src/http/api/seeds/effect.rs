@@ -1,7 +1,7 @@
 //! Predicts how adding, updating or deleting a seed affects the cluster's connected nodes.
 //!
-//! The prediction is based on the admission rules alone. It cannot determine whether a node will be
-//! able to reach the seed over UDP.
+//! The prediction is based on the admission rules alone. It does not take into account whether a
+//! node can actually reach the seed over UDP.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +21,9 @@ const MAX_LISTED_NODES: usize = 1000;
 /// The maximum number of node names in one sentence of the summary.
 const MAX_NODES_IN_SUMMARY: usize = 10;
 
-const NO_RELAY: &str = "This server has no relay. Unless another seed provides one, nodes will be unable to \
-                        connect when their NATs prevent a direct path. To enable the relay, start the \
-                        server with --public or --relay-ip.";
+const NO_RELAY: &str = "This server has no relay. If no other seed has a relay either, nodes will \
+                        be unable to connect when their NATs prevent a direct path. To enable the \
+                        relay, start the server with --public or --relay-ip.";
 
 /// The effect of a seed change on the cluster and its connected nodes.
 #[derive(Serialize, ToSchema)]
@@ -128,13 +128,13 @@ impl Baseline {
 impl SeedEffect {
     /// Adds a hint about hairpinning if the seed is not yet verified. The seed's address may belong
     /// to a router that forwards traffic to this server.
-    pub(super) fn with_advice_for(mut self, app: &App, seed: &SeedRow) -> Self {
-        if seed.awaits_arrival() && !app.links.linker.sites.is_here(seed) {
+    pub(super) fn with_hairpin_hint(mut self, app: &App, seed: &SeedRow) -> Self {
+        if seed.needs_inbound_confirmation() && !app.links.linker.sites.has_local_address(seed) {
             let host = &seed.addr.host;
             self.summary.push(format!(
-                "If a router forwards {host} to this server and does not support hairpinning, the \
-                 seed will not be marked as up until a node connects from outside. To avoid this delay, \
-                 start the server with --external-ip {host}."
+                "If {host} is a router that forwards the port to this server but does not support \
+                 hairpinning, the seed will not be marked as up until a node connects from outside \
+                 your network. To avoid this delay, start the server with --external-ip {host}."
             ));
         }
 

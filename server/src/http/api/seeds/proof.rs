@@ -40,7 +40,9 @@ fn is_seed(app: &App, at: SocketAddr, headers: &HeaderMap) -> bool {
     let sites = &app.links.linker.sites;
     let was_sent_there = headers.get(HOST).is_some_and(|host| *host == at.to_string());
     app.service.cache().clusters().values().any(|cluster| {
-        sites.seed_at(cluster, at).is_some_and(|seed| was_sent_there || sites.leads_here(cluster, seed))
+        sites
+            .seed_at(cluster, at)
+            .is_some_and(|seed| was_sent_there || sites.routes_to_this_server(cluster, seed))
     })
 }
 

@@ -1,4 +1,4 @@
-//! Query parameters of the endpoints that modify a seed.
+//! Query parameters for the endpoints that modify a seed.
 
 use serde::Deserialize;
 use utoipa::IntoParams;

@@ -1,7 +1,7 @@
 //! Endpoints for reloading the configuration and draining the server.
 //!
-//! Both act on the server process that the client is connected to. If that server is a follower,
-//! the leader verifies the token, writes the audit log entry, and sends the request back to the
+//! Both endpoints act on the server the client is connected to. If that server is a follower, the
+//! leader verifies the token, writes the audit log entry, and sends the request back to the
 //! follower to execute.
 
 use std::time::Duration;
@@ -189,8 +189,8 @@ async fn send_back<T: DeserializeOwned>(app: &App, via: &Via, path: &str) -> Res
                      follower; restart it instead"
             .to_owned(),
         Err(error) => format!(
-            "the leader received no confirmation from this follower ({error}); check the follower's log, \
-             or send the process a signal instead"
+            "this follower did not confirm the operation to the leader ({error}); check the \
+             follower's log, or send a signal to its process instead"
         ),
     };
     Err(Problem::new(ProblemCode::NotReady, reason))

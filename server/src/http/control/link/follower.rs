@@ -4,10 +4,10 @@
 //! While the link is down, messages from a node are dropped. The node resends them after its
 //! connection has been resumed.
 //!
-//! After a failover, the new leader is busy admitting the nodes that were connected directly to the
-//! old leader and have lost their connection. To avoid competing with them, the follower resumes
-//! idle connections slowly. A connection gets priority if its node sends anything other than a
-//! keep-alive, or if a peer tries to connect to that node.
+//! After a failover, nodes that were connected directly to the old leader all reconnect, which
+//! keeps the new leader busy. To avoid adding to that load, the follower resumes idle connections
+//! gradually. A connection gets priority if its node sends anything other than a keep-alive, or if
+//! a peer tries to connect to that node.
 
 mod keepalives;
 

@@ -1,12 +1,12 @@
 //! The wire format of a control link.
 //!
 //! Each frame is a list of messages encoded with postcard, so new enum variants must always be
-//! added at the end. Connection IDs are assigned by the server that holds the connections.
+//! added at the end. Connection IDs are assigned by the server the nodes are connected to.
 //! Resumption records are encoded as JSON so that servers running different Meetpoint versions can
 //! read them.
 //!
 //! An empty frame is a heartbeat. Each link needs its own heartbeats because a stateful firewall
-//! can silently drop it even while other connections between the two servers keep working.
+//! can silently drop one connection between two servers while the others keep working.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,6 +1,6 @@
-//! The leader side of a control link, which connects the link to the broker.
+//! The leader side of a control link, which passes messages between the link and the broker.
 //!
-//! The leader does not allocate a task or a queue for each connection on a link.
+//! Node connections carried by a link do not get their own task or queue on the leader.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;

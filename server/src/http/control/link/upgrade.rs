@@ -1,5 +1,5 @@
-//! A minimal HTTP server that lets a replicated server upgrade its nodes' control connections to
-//! WebSockets locally.
+//! A minimal HTTP server that lets each replicated server handle WebSocket upgrades for the control
+//! channel locally.
 //!
 //! It does not handle any other kind of request.
 
@@ -30,7 +30,7 @@ use tower::ServiceExt as _;
 
 use super::HeldConnections;
 use crate::http::control::turn_socket;
-use crate::http::control::{Route, Socket, Upgrade, converse, refuse, secret_proof};
+use crate::http::control::{Route, Socket, Upgrade, refuse, run_connection, secret_proof};
 use crate::http::listener::arrival::{ByteStream, Security};
 use crate::http::listener::serve::MAX_HEAD_BYTES;
 use crate::http::middleware::problem::{self, Problem, ProblemCode};
@@ -177,7 +177,7 @@ async fn hold(
     let Ok(connection) = Box::pin(held.open(source, is_exposed)).await else { return };
     let id = connection.id;
 
-    let cause = converse(&socket, None, connection, &held).await;
+    let cause = run_connection(&socket, None, connection, &held).await;
     drop(socket);
 
     let cause = Box::pin(route.verify(cause)).await;

@@ -3,9 +3,9 @@
 //! Messages from the broker are kept until the node acknowledges them.
 //!
 //! If a node simply stops polling, the broker's idle timeout applies, just as it does for a silent
-//! WebSocket. Its peers are then told that it has gone silent and may just be asleep. By contrast,
-//! if the connection closes during a pending poll and the node does not poll again, the node is
-//! considered to have exited.
+//! WebSocket. The node's peers are then told that it is unresponsive and may just be asleep. By
+//! contrast, if the connection closes during a pending poll and the node does not poll again, the
+//! node is considered to have exited.
 
 use std::collections::VecDeque;
 use std::future::pending;

@@ -1,7 +1,7 @@
-//! A server-side TLS stream built on the unbuffered API of rustls.
+//! A server-side TLS stream built on rustls's unbuffered API.
 //!
-//! `tokio-rustls` keeps a 4 KiB read buffer for every idle connection. This stream does not keep
-//! any buffer while it is idle.
+//! `tokio-rustls` keeps a 4 KiB read buffer for every idle connection. This stream frees its
+//! buffers when idle.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};

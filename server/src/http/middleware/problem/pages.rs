@@ -1,7 +1,7 @@
 //! Serves a help page for each problem type, plus an index of all problem types.
 //!
-//! Each page is served at the URI in the problem's `type` field, so that someone who finds an error
-//! in a log can follow the link. The pages are static and never include data from the request.
+//! Each page is served at the URI in the problem's `type` field, so anyone who finds the error in a
+//! log can follow the link. The pages are static and never include data from the request.
 
 use std::fmt::Write;
 

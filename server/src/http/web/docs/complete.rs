@@ -1,10 +1,10 @@
 //! Adds examples and error responses to the OpenAPI specification, since the handler attributes
 //! omit them.
 //!
-//! Most error responses are inferred from each operation's properties, such as whether it requires
-//! a token, has a request body, refers to a cluster or modifies data. The rest are listed in a
-//! table. Each operation also gets a `default` response, which covers errors returned by libraries
-//! and proxies.
+//! Most error responses are inferred from each operation's properties, such as whether the
+//! operation requires a token, has a request body, refers to a cluster or modifies data. The rest
+//! are listed in a table. Each operation also gets a `default` response, which covers errors
+//! returned by libraries and proxies.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Moves responses that are shared by many operations into the `components` section of the OpenAPI
+//! Moves responses shared by many operations into the `components` section of the OpenAPI
 //! specification.
 
 use std::collections::BTreeMap;

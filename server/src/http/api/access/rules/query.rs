@@ -1,4 +1,4 @@
-//! Query parameters of the access rule endpoints.
+//! Query parameters for the access rule endpoints.
 
 use serde::Deserialize;
 use utoipa::IntoParams;

@@ -93,8 +93,9 @@ pub(crate) async fn find(
         }
         None => best(app, cluster, headers).await.ok_or_else(|| {
             invalid(
-                "failed to find a server address that other machines can reach; specify one as \
-                 https://HOST:PORT, and make sure that the server listens on it (`meetpoint serve --http`)",
+                "failed to find a server address that other machines can reach; specify a URL of \
+                 the form https://HOST:PORT and make sure the server is listening on that address \
+                 (`meetpoint serve --http`)",
             )
         })?,
     };
@@ -112,9 +113,9 @@ async fn best(app: &App, cluster: &Cluster, headers: &HeaderMap) -> Option<Endpo
     let if_own = |seed: &SeedRow| {
         let port = seed.addr.port;
         let endpoint = Endpoint::parse(&format!("{}:{port}", seed.addr.host));
-        let leads_here = app.links.linker.sites.leads_here(cluster, seed);
+        let routes_to_this_server = app.links.linker.sites.routes_to_this_server(cluster, seed);
         async move {
-            if leads_here {
+            if routes_to_this_server {
                 return endpoint;
             }
             let endpoint = endpoint?;

@@ -1,4 +1,4 @@
-//! Query parameters of the join token endpoints.
+//! Query parameters for the join token endpoints.
 
 use serde::Deserialize;
 use utoipa::IntoParams;

@@ -1,4 +1,4 @@
-//! Query parameters of the seed proof endpoint.
+//! Query parameters for the seed proof endpoint.
 
 use serde::Deserialize;
 use utoipa::IntoParams;

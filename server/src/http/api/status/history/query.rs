@@ -1,4 +1,4 @@
-//! Query parameters of the metrics history endpoint.
+//! Query parameters for the metrics history endpoint.
 
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};

@@ -2,10 +2,10 @@
 //! of forwarding it to the leader.
 //!
 //! A node treats a pong as evidence that the service as a whole is working. For that reason, the
-//! follower only sends pings and pongs while it is hearing from the leader.
+//! follower stops sending pings and pongs when it loses contact with the leader.
 //!
-//! One kind of ping is not answered locally: if a node has sent the broker a message since its last
-//! ping, its next ping is forwarded to the leader.
+//! There is one exception to local handling: after a node sends a message to the broker, the node's
+//! next ping is forwarded to the leader.
 
 use std::net::SocketAddr;
 use std::time::Duration;
