@@ -1,4 +1,4 @@
-//! The node's coordinator, which routes inputs to the state machines and acts on their outputs.
+//! Coordinates the node's state machines by routing inputs to them and acting on their outputs.
 //!
 //! The logic lives in independent state machines that know nothing about each other:
 //! [`crate::control`] (the connection to the server), [`crate::nat`] (NAT behavior),
@@ -8,13 +8,14 @@
 //! * `membership` applies the server's welcome message and gathers the node's candidates.
 //! * `access` tracks each peer's permissions and how passes (JWTs) and rooms affect them.
 //! * `sites` orders the STUN servers and relays by preference.
-//! * `peers` handles introductions and the outputs of the path state machines.
-//! * `requests` handles connect requests, including the agent's own.
+//! * `peers` handles introductions (the server's instructions for reaching a peer) and the outputs
+//!   of the path state machines.
+//! * `requests` handles connect requests from the application and from the agent itself.
 //! * `relays` reacts to changes in relay allocations.
 //! * `relay_choice` helps the server choose between several relays.
 //! * `rendezvous` obtains introductions from peers while the server is offline.
 //! * `detours` selects the peers that may forward traffic to other peers.
-//! * `offers` reports the node's services to the server for the operator to see.
+//! * `offers` tells the server which services the node provides.
 //! * `recovery` restores paths after an outage.
 //! * `power` saves power while the node is idle, dormant or suspended.
 
@@ -42,7 +43,7 @@ use meetpoint_stun::is_channel_data;
 
 use crate::api::{Base, CandidatePair, Config, Event, Input, Output, ServerRank, Socket, StreamId};
 use crate::backoff::Backoff;
-use crate::control::{Control, Step, Welcomed};
+use crate::control::{Control, Step, WelcomeInfo};
 use crate::counters::Counters;
 use crate::env::Env;
 use crate::leases::Leases;
@@ -95,7 +96,7 @@ pub struct Agent {
     /// The machine's addresses on tunnels.
     tunnels: Vec<IpAddr>,
     /// The membership of the newest welcome; kept while the connection is lost, since tickets and paths go on.
-    membership: Option<Welcomed>,
+    membership: Option<WelcomeInfo>,
     sites: Sites,
     nat: Nat,
     relays: RelaySet,
@@ -269,28 +270,28 @@ impl Agent {
                 self.send_candidates();
             }
             Input::Route { number, hops } => self.nat.route_told(&mut self.env, number, &hops),
-            Input::Rerouted { source } => self.rerouted(now, source.map(|ip| ip.to_canonical())),
+            Input::Rerouted { source } => self.on_route_changed(now, source.map(|ip| ip.to_canonical())),
             Input::ClockSet => {
                 self.control.check_clock(&mut self.env, now);
-                self.rerouted(now, self.source);
+                self.on_route_changed(now, self.source);
             }
             Input::ControlOpened { local, remote } => {
                 self.source = Some(addr::unmap(local).ip());
-                self.control.opened(&mut self.env, now, local, remote);
+                self.control.on_opened(&mut self.env, now, local, remote);
             }
-            Input::ControlClosed => self.control(now, |control, env| control.closed(env, now)),
-            Input::ControlIntercepted => self.control(now, |control, env| control.intercepted(env, now)),
+            Input::ControlClosed => self.control(now, |control, env| control.on_closed(env, now)),
+            Input::ControlIntercepted => self.control(now, |control, env| control.on_intercepted(env, now)),
             Input::Server { server, rank } => self.control.set_server(&mut self.env, now, server, rank),
             Input::ServerTried { server, trial } => {
                 self.control(now, |control, env| control.server_tried(env, now, server, trial));
             }
             Input::ControlMessage(message) => {
-                self.control(now, |control, env| control.message(env, now, message));
+                self.control(now, |control, env| control.handle_message(env, now, message));
             }
             Input::Datagram { socket, source, payload } => self.datagram(now, socket, source, payload),
-            Input::Stream { stream, open } => self.stream_changed(now, stream, open),
+            Input::Stream { stream, open } => self.on_stream_changed(now, stream, open),
             Input::ProbeOpened { port } => self.nat.probe_opened(&mut self.env, now, port),
-            Input::SocketsOpened { first, count } => self.sockets_opened(now, first, count),
+            Input::SocketsOpened { first, count } => self.on_sockets_opened(now, first, count),
             Input::Connect { request, peer, wait } => self.connect(now, request, peer, wait),
             Input::CancelConnect { request } => self.cancel_connect(request),
             Input::Busy { peer } => self.feed_path(now, peer, path::Input::Busy),
@@ -391,25 +392,25 @@ impl Agent {
 
     /// Acts on the outputs of the NAT machine.
     fn drain_nat(&mut self, now: Instant) {
-        while let Some(news) = self.nat.poll_news() {
-            match news {
-                nat::News::Asked => {
+        while let Some(event) = self.nat.poll_event() {
+            match event {
+                nat::NatEvent::Asked => {
                     self.choose_relay();
                     self.relays.await_udp(now);
                 }
-                nat::News::Switched => {
+                nat::NatEvent::Switched => {
                     self.choose_relay();
                     self.replace_relays(now);
                 }
-                nat::News::Answered => self.udp_works(now),
-                nat::News::Unblocked => self.feed_paths(now, || path::Input::NewNetwork),
-                nat::News::Rebound => self.rebound(now),
-                nat::News::Mapping(mapping) => self.mapping_found(now, mapping),
-                nat::News::Behavior(behavior) if self.control.is_member() => {
+                nat::NatEvent::Answered => self.on_udp_response(now),
+                nat::NatEvent::Unblocked => self.feed_paths(now, || path::Input::NewNetwork),
+                nat::NatEvent::Rebound => self.on_nat_rebinding(now),
+                nat::NatEvent::Mapping(mapping) => self.on_mapping_discovered(now, mapping),
+                nat::NatEvent::Behavior(behavior) if self.control.is_member() => {
                     self.env.send(ClientMessage::Behavior { behavior });
                     self.env.event(Event::Behavior(behavior));
                 }
-                nat::News::Behavior(_) => {}
+                nat::NatEvent::Behavior(_) => {}
             }
         }
     }
@@ -417,12 +418,12 @@ impl Agent {
     /// Runs `act` on the control machine, and acts on the resulting step.
     fn control(&mut self, now: Instant, act: impl FnOnce(&mut Control, &mut Env) -> Step) {
         match act(&mut self.control, &mut self.env) {
-            Step::Quiet => {}
-            Step::Joined(membership) => self.joined(now, *membership),
-            Step::Renewed(renewal) => self.renewed(now, *renewal),
-            Step::Resumed(resumption) => self.resumed(now, *resumption),
-            Step::NoPass => self.rooms.pass_settled(&mut self.env),
-            Step::Lost => self.session_ended(now),
+            Step::None => {}
+            Step::Joined(membership) => self.on_joined(now, *membership),
+            Step::Renewed(renewal) => self.on_renewed(now, *renewal),
+            Step::Resumed(resumption) => self.on_resumed(now, *resumption),
+            Step::PassFailed => self.rooms.pass_settled(&mut self.env),
+            Step::Lost => self.on_session_ended(now),
             Step::Deliver(message) => self.deliver(now, *message),
         }
     }
@@ -434,7 +435,7 @@ impl Agent {
                 self.rendezvous.classified(class, evidence, observed);
                 self.env.event(Event::Classified { class, evidence, observed, relayed });
             }
-            ServerMessage::Cluster { effective, stun } => self.cluster_changed(now, effective, stun),
+            ServerMessage::Cluster { effective, stun } => self.on_cluster_changed(now, effective, stun),
             // The shell keeps the list of servers.
             ServerMessage::Seeds { .. } => {}
             ServerMessage::Witness { to, nonce }
@@ -457,11 +458,11 @@ impl Agent {
                     self.repeat_requests_for(now, id);
                 }
             }
-            ServerMessage::Revoked(revocation) => self.peer_revoked(now, &revocation),
+            ServerMessage::Revoked(revocation) => self.on_peer_revoked(now, &revocation),
             ServerMessage::Wanted => self.relays.home.wanted(now, &mut self.env),
-            ServerMessage::Introduction(introduction) => self.introduced(now, *introduction),
+            ServerMessage::Introduction(introduction) => self.on_introduction(now, *introduction),
             ServerMessage::Candidates { ticket, candidates } => {
-                self.more_candidates(now, ticket, &candidates);
+                self.on_late_candidates(now, ticket, &candidates);
             }
             ServerMessage::Relays { servers, closed } => self.relays_listed(now, servers, closed),
             ServerMessage::RelayChoice { peer, relays } => {
@@ -511,7 +512,7 @@ impl Agent {
         let source = addr::unmap(source);
         if payload.first().is_some_and(|first| is_channel_data(*first)) {
             return match self.relays.at(socket, source).read_channel(socket, source, payload) {
-                Some((pair, data)) => self.relayed(now, pair, data),
+                Some((pair, data)) => self.on_relayed_data(now, pair, data),
                 None => self.env.counters.unsolicited += 1,
             };
         }
@@ -522,7 +523,7 @@ impl Agent {
             return;
         };
         if method != Method::Binding {
-            return self.turn_message(now, (socket, source), &datagram);
+            return self.on_turn_message(now, (socket, source), &datagram);
         }
         let pair = |base| CandidatePair { base, remote: source };
         let (env, network) = (&mut self.env, &self.network);
@@ -530,12 +531,12 @@ impl Agent {
             (Socket::Survey | Socket::Stream(_), _) => self.survey.answered(now, env, datagram.id(), source),
             (Socket::Probe, _) => self.nat.probe_heard(env, network, now, source, &datagram),
             (Socket::Extra(number), Class::Request) if self.budget.sockets.is_open(number) => {
-                self.check(now, pair(Base::Extra(number)), &datagram);
+                self.handle_check(now, pair(Base::Extra(number)), &datagram);
             }
             (Socket::Extra(number), Class::Success | Class::Error) => {
                 self.handle_check_response(now, pair(Base::Extra(number)), &datagram);
             }
-            (Socket::Main, Class::Request) => self.check(now, pair(Base::Main), &datagram),
+            (Socket::Main, Class::Request) => self.handle_check(now, pair(Base::Main), &datagram),
             (Socket::Main, Class::Indication) => self.nat.dialled_back(env, now, source.ip(), &datagram),
             (Socket::Main, Class::Success | Class::Error) => {
                 if !self.nat.heard(env, network, now, source, &datagram) {
@@ -545,7 +546,7 @@ impl Agent {
                 }
             }
             (Socket::Carrier(carrier), Class::Request) => {
-                self.check(now, pair(Base::Carrier(carrier)), &datagram);
+                self.handle_check(now, pair(Base::Carrier(carrier)), &datagram);
             }
             (Socket::Carrier(carrier), Class::Success | Class::Error) => {
                 self.handle_check_response(now, pair(Base::Carrier(carrier)), &datagram);

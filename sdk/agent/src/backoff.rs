@@ -1,7 +1,7 @@
 //! Exponential backoff with jitter.
 //!
 //! Each delay is drawn uniformly between 25% and 100% of a ceiling, which doubles after every
-//! failure. The jitter spreads out the reconnects of nodes that lost their server at the same time.
+//! failure. The jitter spreads out the reconnects of nodes that were disconnected at the same time.
 //!
 //! The lower bound is deliberately above zero. With near-zero delays, some nodes in a large cluster
 //! would burn through their fast retries while the server was still restarting and end up

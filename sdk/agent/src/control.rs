@@ -2,14 +2,14 @@
 //!
 //! Authentication is mutual. The node signs the handshake transcript with its own key and its join
 //! token. The home server (the one that holds the cluster key) signs the same transcript with that
-//! key and returns the signature in `welcome`. The cluster key from the first `welcome` is pinned
-//! for the lifetime of the process. If a server presents a different key, the node refuses to join.
-//! It keeps retrying rather than stopping, so an attacker cannot shut it down just by impersonating
-//! the server.
+//! key and returns the signature in `welcome`. The cluster key seen in the first successful
+//! handshake is pinned for the lifetime of the process. If a server presents a different key, the
+//! node refuses to join. The node keeps retrying rather than stopping, so an attacker cannot shut
+//! it down just by impersonating the server.
 //!
-//! [`servers`] chooses which server to try next. A permanent rejection from any server stops the
-//! node, unless the rejection is specific to that server (see [`refusals`]). In that case, the node
-//! tries the other servers and only stops if all of them reject it in the same round.
+//! [`servers`] chooses which server to try next. Most permanent rejections stop the node, but some
+//! apply to just one server (see [`refusals`]). After one of those, the node tries the remaining
+//! servers. It stops if every server rejects it in the same round of attempts.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -46,8 +46,8 @@ use servers::Servers;
 /// The timeout for opening a connection. It allows for the TCP and TLS handshakes on a poor link.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long to wait for a connection to open before trying the other servers in parallel, as Happy
-/// Eyeballs does for addresses (RFC 8305, section 5). It is long enough to recover from two lost
-/// packets.
+/// Eyeballs does for addresses (RFC 8305, section 5). The delay is long enough to recover from two
+/// lost packets.
 const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_secs(3);
 /// The timeout for receiving `welcome` after the connection has opened. The server applies its own
 /// timeout of 10 seconds.
@@ -63,7 +63,7 @@ const IDLE_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_secs(5), Durati
 /// reach the server.
 const PORTAL_RETRY_DELAY: Duration = Duration::from_secs(3);
 /// How long to keep retrying quickly while the user signs in to a captive portal. A server that was
-/// reinstalled with new keys also looks like a portal to its former nodes. Without this limit, they
+/// reinstalled with new keys also looks like a captive portal. Without this limit, its former nodes
 /// would hammer it forever.
 const PORTAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Limits the jitter added to a server-requested retry delay. The maximum is the backoff's base
@@ -78,7 +78,7 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(600);
 
 /// What the rest of the agent needs from a verified `welcome` message.
 #[derive(Debug, Clone)]
-pub(crate) struct Welcomed {
+pub(crate) struct WelcomeInfo {
     pub(crate) kind: ClusterNetwork,
     pub(crate) effective: EffectiveNetwork,
     pub(crate) cluster_key: PublicKey,
@@ -106,29 +106,29 @@ pub(crate) struct Welcomed {
     pub(crate) hint: Option<NatBehavior>,
     /// The protocol revision that the server supports.
     pub(crate) revision: u16,
-    /// Whether the server manages leases.
+    /// Whether the server supports leases.
     pub(crate) leases: bool,
     /// Whether the server currently has no Raft leader.
     pub(crate) leaderless: bool,
     /// Whether the cluster had access rules when the session started.
     pub(crate) has_rules: bool,
     /// Whether the node has joined before.
-    pub(crate) again: bool,
+    pub(crate) is_rejoin: bool,
 }
 
 /// Tells the rest of the agent what to do after [`Control`] has handled an input.
 #[derive(Debug)]
 pub(crate) enum Step {
     /// No action is needed.
-    Quiet,
+    None,
     /// The node has joined the cluster.
-    Joined(Box<Welcomed>),
+    Joined(Box<WelcomeInfo>),
     /// The membership certificate was renewed.
     Renewed(Box<Renewal>),
     /// A new leader has taken over and started a new session on the same connection.
     Resumed(Box<Resumption>),
     /// An attempt to replace the node's pass (JWT) has failed.
-    NoPass,
+    PassFailed,
     /// The session was lost.
     Lost,
     /// A message has arrived for the rest of the agent to handle.
@@ -140,25 +140,26 @@ enum State {
     /// The connection is being opened.
     Opening {
         /// When the attempt times out. This is `None` until the agent receives its first input.
-        give_up: Option<Instant>,
+        deadline: Option<Instant>,
         /// When to start trying the other servers in parallel.
         race_at: Option<Instant>,
-        /// A trial connection to this server has just opened, so further trials to it are ignored.
+        /// Whether a trial connection (a reachability probe) to this server has just succeeded. If
+        /// so, further trial connections to the same server are ignored.
         is_confirmed: bool,
     },
     /// The node has sent `hello` and is waiting for `challenge` or `welcome`.
-    Handshake { give_up: Instant, handshake: Box<Handshake> },
+    Handshake { deadline: Instant, handshake: Box<Handshake> },
     /// The node has joined and has an active session.
     Member(Presence),
     /// The node is waiting before its next attempt.
     Waiting {
         until: Instant,
-        /// Whether the delay may be skipped. This is the case if other servers are known and the
-        /// delay only serves to stagger reconnects after a server failure.
+        /// Whether the delay can be skipped. This is set when other servers are available and the
+        /// delay's only purpose is to stagger reconnects after a server failure.
         is_optional: bool,
-        /// Whether the server rejected the node, in which case the delay applies even if the
-        /// application is waiting.
-        is_ordered: bool,
+        /// Whether the server rejected the node, in which case the full delay applies even if the
+        /// application is waiting for a connection.
+        was_rejected: bool,
     },
     /// The node is suspended and makes no attempts to connect.
     Suspended {
@@ -166,7 +167,7 @@ enum State {
         retry_at: Option<Instant>,
     },
     /// The node has sent `leave` and is waiting for confirmation.
-    Leaving { give_up: Instant },
+    Leaving { deadline: Instant },
     /// The node has stopped permanently.
     Ended,
 }
@@ -202,7 +203,7 @@ impl Control {
         let backoff = Backoff::new(env.config.backoff);
         let give_up_after = env.config.backoff.give_up_after;
         let pinned_key = env.config.membership.as_ref().map(|membership| membership.cluster_key);
-        let state = State::Opening { give_up: None, race_at: None, is_confirmed: false };
+        let state = State::Opening { deadline: None, race_at: None, is_confirmed: false };
 
         Self {
             state,
@@ -235,7 +236,7 @@ impl Control {
         matches!(self.state, State::Ended)
     }
 
-    /// Returns when [`Self::handle_timeout`] must be called next.
+    /// Returns the next time [`Self::handle_timeout`] should be called.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let next = self.next_state_timeout()?;
         Some(self.give_up_at().map_or(next, |at| at.min(next)))
@@ -254,8 +255,8 @@ impl Control {
     /// Returns the current state's earliest deadline.
     fn next_state_timeout(&self) -> Option<Instant> {
         match &self.state {
-            State::Opening { give_up, race_at, .. } => [*race_at, *give_up].into_iter().flatten().min(),
-            State::Handshake { give_up, .. } | State::Leaving { give_up } => Some(*give_up),
+            State::Opening { deadline, race_at, .. } => [*race_at, *deadline].into_iter().flatten().min(),
+            State::Handshake { deadline, .. } | State::Leaving { deadline } => Some(*deadline),
             State::Member(presence) => {
                 let next = presence.lost_at().min(presence.next_ping());
                 let renewal =
@@ -271,8 +272,8 @@ impl Control {
     /// Starts the timers for the first attempt. This happens on the first input, because the
     /// current time is not known when the agent is created.
     pub(crate) fn start_clock(&mut self, now: Instant) {
-        if let State::Opening { give_up: give_up @ None, race_at, .. } = &mut self.state {
-            *give_up = Some(now + OPEN_TIMEOUT);
+        if let State::Opening { deadline: deadline @ None, race_at, .. } = &mut self.state {
+            *deadline = Some(now + OPEN_TIMEOUT);
             *race_at = Some(now + CONNECTION_ATTEMPT_DELAY);
             self.offline_since = Some(now);
         }
@@ -283,7 +284,7 @@ impl Control {
     /// If the source address has changed (`has_moved`), the old connection would fail silently, so
     /// the node reconnects immediately. A pending retry also starts immediately, because the new
     /// route may work.
-    pub(crate) fn rerouted(&mut self, env: &mut Env, now: Instant, has_moved: bool) -> Step {
+    pub(crate) fn on_route_changed(&mut self, env: &mut Env, now: Instant, has_moved: bool) -> Step {
         match &mut self.state {
             State::Member(_) if has_moved => {
                 self.open(env, now, self.servers.current());
@@ -298,14 +299,14 @@ impl Control {
             _ => {}
         }
 
-        Step::Quiet
+        Step::None
     }
 
     /// Handles a network becoming available.
     ///
     /// Any attempt in progress is restarted rather than left waiting for TCP to retransmit its SYN,
     /// which takes longer with each retry.
-    pub(crate) fn network_gained(&mut self, env: &mut Env, now: Instant) -> Step {
+    pub(crate) fn on_network_available(&mut self, env: &mut Env, now: Instant) -> Step {
         // The earlier failures may have been caused by the missing network rather than by the
         // servers.
         self.backoff.reset();
@@ -318,7 +319,7 @@ impl Control {
             State::Leaving { .. } | State::Suspended { .. } | State::Ended => {}
         }
 
-        Step::Quiet
+        Step::None
     }
 
     /// Skips an optional delay because a connect request is waiting. This lets the node reconnect
@@ -343,7 +344,7 @@ impl Control {
     fn open(&mut self, env: &mut Env, now: Instant, server: usize) {
         env.push(Output::OpenControl { server });
         self.state = State::Opening {
-            give_up: Some(now + OPEN_TIMEOUT),
+            deadline: Some(now + OPEN_TIMEOUT),
             race_at: Some(now + CONNECTION_ATTEMPT_DELAY),
             is_confirmed: false,
         };
@@ -352,7 +353,7 @@ impl Control {
     }
 
     /// Handles a newly opened connection by starting the handshake.
-    pub(crate) fn opened(&mut self, env: &mut Env, now: Instant, local: SocketAddr, server: SocketAddr) {
+    pub(crate) fn on_opened(&mut self, env: &mut Env, now: Instant, local: SocketAddr, server: SocketAddr) {
         if !matches!(self.state, State::Opening { .. }) {
             return;
         }
@@ -360,17 +361,17 @@ impl Control {
         let local = addr::unmap(local).ip();
         let server = addr::unmap(server).ip();
         let handshake = Box::new(Handshake::open(env, now, local, server, self.servers.resume()));
-        self.state = State::Handshake { give_up: now + HANDSHAKE_TIMEOUT, handshake };
+        self.state = State::Handshake { deadline: now + HANDSHAKE_TIMEOUT, handshake };
     }
 
     /// Handles a connection that has closed or failed to open.
-    pub(crate) fn closed(&mut self, env: &mut Env, now: Instant) -> Step {
+    pub(crate) fn on_closed(&mut self, env: &mut Env, now: Instant) -> Step {
         match self.state {
             State::Opening { .. } | State::Handshake { .. } | State::Member(_) => {
                 self.handle_disconnect(env, now, None)
             }
             State::Leaving { .. } => self.terminate(env, Ended::Left),
-            State::Waiting { .. } | State::Suspended { .. } | State::Ended => Step::Quiet,
+            State::Waiting { .. } | State::Suspended { .. } | State::Ended => Step::None,
         }
     }
 
@@ -378,9 +379,9 @@ impl Control {
     ///
     /// If the node has joined before, this is assumed to be a captive portal. The server should
     /// become reachable as soon as the user signs in.
-    pub(crate) fn intercepted(&mut self, env: &mut Env, now: Instant) -> Step {
+    pub(crate) fn on_intercepted(&mut self, env: &mut Env, now: Instant) -> Step {
         self.is_intercepted = self.was_member;
-        self.closed(env, now)
+        self.on_closed(env, now)
     }
 
     /// Leaves the cluster, notifying the server if there is a session.
@@ -388,18 +389,19 @@ impl Control {
         match self.state {
             State::Member(_) => {
                 env.send(ClientMessage::Leave);
-                self.state = State::Leaving { give_up: now + LEAVE_TIMEOUT };
-                Step::Quiet
+                self.state = State::Leaving { deadline: now + LEAVE_TIMEOUT };
+                Step::None
             }
             State::Opening { .. }
             | State::Handshake { .. }
             | State::Waiting { .. }
             | State::Suspended { .. } => self.terminate(env, Ended::Left),
-            State::Leaving { .. } | State::Ended => Step::Quiet,
+            State::Leaving { .. } | State::Ended => Step::None,
         }
     }
 
-    /// Handles an expired timer. If several have expired, only the first match below is handled.
+    /// Handles one expired timer. If several have expired, the order of the match arms determines
+    /// which one is handled.
     pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant) -> Step {
         if self.give_up_at().is_some_and(|at| at <= now) {
             return self.terminate(env, Ended::NoServer);
@@ -422,8 +424,8 @@ impl Control {
                     env.push(Output::TryServer { server });
                 }
             }
-            State::Opening { give_up: Some(give_up), .. } | State::Handshake { give_up, .. }
-                if *give_up <= now =>
+            State::Opening { deadline: Some(deadline), .. } | State::Handshake { deadline, .. }
+                if *deadline <= now =>
             {
                 return self.handle_disconnect(env, now, None);
             }
@@ -462,28 +464,28 @@ impl Control {
                 let server = self.servers.begin(Some(now), &mut env.rng);
                 self.open(env, now, server);
             }
-            State::Leaving { give_up } if *give_up <= now => return self.terminate(env, Ended::Left),
+            State::Leaving { deadline } if *deadline <= now => return self.terminate(env, Ended::Left),
             _ => {}
         }
 
-        Step::Quiet
+        Step::None
     }
 
     /// Handles a message from the server.
-    pub(crate) fn message(&mut self, env: &mut Env, now: Instant, message: ServerMessage) -> Step {
+    pub(crate) fn handle_message(&mut self, env: &mut Env, now: Instant, message: ServerMessage) -> Step {
         match (&mut self.state, message) {
             (State::Ended | State::Suspended { .. } | State::Waiting { .. } | State::Opening { .. }, _) => {
                 env.counters.control_refused += 1;
-                Step::Quiet
+                Step::None
             }
             (State::Leaving { .. }, ServerMessage::Left) => self.terminate(env, Ended::Left),
-            (State::Leaving { .. }, _) => Step::Quiet,
+            (State::Leaving { .. }, _) => Step::None,
             (_, ServerMessage::Rejected(refusal) | ServerMessage::Closing(refusal)) => {
                 self.handle_refusal(env, now, refusal)
             }
             (State::Handshake { handshake, .. }, ServerMessage::Challenge(challenge)) => {
                 match handshake.handle_challenge(env, now, self.pinned_key, &challenge) {
-                    Ok(()) => Step::Quiet,
+                    Ok(()) => Step::None,
                     Err(refusal) if refusal.code == Code::ProtocolVersion => {
                         self.handle_refusal(env, now, refusal)
                     }
@@ -522,7 +524,7 @@ impl Control {
                 presence.handle_message(env, message)
             }
             // The driver manages the list of servers, so it also handles redirects.
-            (State::Handshake { .. }, ServerMessage::Redirect { .. } | ServerMessage::Unknown) => Step::Quiet,
+            (State::Handshake { .. }, ServerMessage::Redirect { .. } | ServerMessage::Unknown) => Step::None,
             (State::Handshake { .. }, _) => self.reject_server(env, now, Refusal::new(Code::OutOfOrder)),
         }
     }
@@ -533,7 +535,7 @@ impl Control {
     /// intact, and avoids the draining server for `pause`. Otherwise, the node stays connected for
     /// as long as possible.
     fn handle_draining(&mut self, env: &mut Env, now: Instant, pause: Duration) -> Step {
-        let Some(server) = self.servers.leave(now, now + pause, &mut env.rng) else { return Step::Quiet };
+        let Some(server) = self.servers.leave(now, now + pause, &mut env.rng) else { return Step::None };
 
         self.backoff.reset();
         self.open(env, now, server);
@@ -545,7 +547,7 @@ impl Control {
         &mut self,
         env: &mut Env,
         now: Instant,
-        verified: Result<(Welcomed, Duration), Refusal>,
+        verified: Result<(WelcomeInfo, Duration), Refusal>,
         is_visitor: bool,
         token: Option<ResumeToken>,
     ) -> Step {
@@ -557,13 +559,13 @@ impl Control {
             Err(refusal) => return self.reject_server(env, now, refusal),
         };
 
-        membership.again = self.was_member;
+        membership.is_rejoin = self.was_member;
         self.was_member = true;
         self.pinned_key = Some(membership.cluster_key);
         self.servers.welcomed(is_visitor, token);
         self.offline_since = None;
 
-        // A foreign server cannot renew the certificate.
+        // Only the home server can renew the certificate.
         let renewal = if is_visitor { None } else { Some(RenewalPlan::new(env, now, membership.lifetime)) };
         publish_membership(env, membership.cluster_key, &membership.certificate);
         self.state = State::Member(Presence {
@@ -571,12 +573,12 @@ impl Control {
             renewal,
             last_clock_check: None,
             is_leaderless: membership.leaderless,
-            is_misplaced: false,
+            needs_new_address: false,
             trial_at: None,
-            heard: now,
+            last_received: now,
             last_ping: now,
             outstanding: Box::default(),
-            doubted: None,
+            marked_suspect_at: None,
             dormant_interval: None,
             idle_timeout,
             ping_seq: 0,
@@ -607,8 +609,8 @@ impl Control {
     fn handle_disconnect(&mut self, env: &mut Env, now: Instant, refusal: Option<Refusal>) -> Step {
         // Time spent waiting for the connection to open counts toward the backoff delay.
         let spent = match &self.state {
-            State::Opening { give_up: Some(give_up), .. } => {
-                OPEN_TIMEOUT.saturating_sub(give_up.saturating_duration_since(now))
+            State::Opening { deadline: Some(deadline), .. } => {
+                OPEN_TIMEOUT.saturating_sub(deadline.saturating_duration_since(now))
             }
             _ => Duration::ZERO,
         };
@@ -618,7 +620,7 @@ impl Control {
                     self.backoff.reset();
                 }
                 if presence.dormant_interval.is_some() {
-                    self.dormant_pings.lost_after(now.saturating_duration_since(presence.heard));
+                    self.dormant_pings.lost_after(now.saturating_duration_since(presence.last_received));
                 }
                 true
             }
@@ -639,7 +641,7 @@ impl Control {
                 self.servers.wait_for_current();
             }
         } else {
-            self.servers.note_pause(retry_after);
+            self.servers.record_pause(retry_after);
         }
 
         if was_member {
@@ -648,7 +650,7 @@ impl Control {
             env.push(Output::CloseControl);
             env.event(Event::Disconnected { refusal, retry_in: Duration::ZERO });
             self.open(env, now, server);
-            return Step::Quiet;
+            return Step::None;
         }
 
         if self.servers.are_all_unfit()
@@ -664,19 +666,19 @@ impl Control {
             was_member && refusal.is_none() && self.servers.others() > 0 && !self.backoff.has_failed();
         let mut retry_in = self.servers.wait(now, spent, &mut self.backoff, &mut env.rng).min(max_delay);
 
-        // A shutdown or an idle timeout does not mean that the server objects to this node.
-        let is_ordered =
+        // A server shutdown or an idle timeout does not count as a rejection.
+        let was_rejected =
             refusal.as_ref().is_some_and(|refusal| !matches!(refusal.code, Code::Shutdown | Code::TooSlow));
-        if !is_ordered && let Some(limit) = self.retry_limit(env, now) {
+        if !was_rejected && let Some(limit) = self.retry_limit(env, now) {
             retry_in = retry_in.min(limit);
         }
 
         env.push(Output::CloseControl);
         env.event(Event::Disconnected { refusal, retry_in });
-        self.state = State::Waiting { until: now + retry_in, is_optional, is_ordered };
+        self.state = State::Waiting { until: now + retry_in, is_optional, was_rejected };
         self.offline_since.get_or_insert(now);
 
-        if was_member { Step::Lost } else { Step::Quiet }
+        if was_member { Step::Lost } else { Step::None }
     }
 
     /// Adds a server or changes its rank. If `rank` is `None`, the server is removed.
@@ -708,6 +710,6 @@ impl Control {
         env.push(Output::CloseControl);
         self.state = State::Ended;
         env.push(Output::Ended(ended));
-        Step::Quiet
+        Step::None
     }
 }

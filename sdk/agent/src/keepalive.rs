@@ -4,9 +4,9 @@
 //! node sends unnecessary traffic. To strike a balance, the interval is derived from the mapping
 //! lifetime measured by `nat::lifetime`.
 //!
-//! A default applies until that measurement is available. If the mapping is lost in consecutive
-//! idle periods, the default is evidently too long and the interval is shortened. A single loss is
-//! ignored, because the NAT may simply have restarted.
+//! A default applies until that measurement is available. If the mapping is lost during consecutive
+//! idle periods, the interval is assumed to be too long and is shortened. A single loss is ignored,
+//! because the NAT may simply have restarted.
 
 use std::time::{Duration, Instant};
 
@@ -56,7 +56,7 @@ impl Keepalive {
     }
 
     /// The last beat up to `due`, or else the next one. `None` unless the node is idle.
-    pub(crate) fn beat_for(&self, due: Instant) -> Option<Instant> {
+    pub(crate) fn aligned_time(&self, due: Instant) -> Option<Instant> {
         let next = self.beat?;
         let interval = self.beat_interval();
         let beats = due.saturating_duration_since(next).as_millis() / interval.as_millis();
@@ -75,13 +75,13 @@ impl Keepalive {
     }
 
     /// Notes that the mapping was unchanged after a silence of this length.
-    pub(crate) fn held_for(&mut self, silence: Duration) {
+    pub(crate) fn on_mapping_survived(&mut self, silence: Duration) {
         self.has_moved &= silence < MIN_INTERVAL;
     }
 
     /// Notes that the mapping had changed after a silence of this length. A NAT that is known to remember for longer, or has
     /// remembered the silence before, has been restarted, or does so now and then; that is no reason to send more often.
-    pub(crate) fn moved_after(&mut self, silence: Duration) {
+    pub(crate) fn on_mapping_changed(&mut self, silence: Duration) {
         if silence < MIN_INTERVAL {
             return;
         }
@@ -136,8 +136,8 @@ mod tests {
             for told in *told {
                 match told {
                     Measured(s) => keepalive.measured(S * *s),
-                    MovedAfter(s) => keepalive.moved_after(S * *s),
-                    HeldFor(s) => keepalive.held_for(S * *s),
+                    MovedAfter(s) => keepalive.on_mapping_changed(S * *s),
+                    HeldFor(s) => keepalive.on_mapping_survived(S * *s),
                     Reset => keepalive.reset(),
                 }
             }
@@ -149,8 +149,8 @@ mod tests {
     #[test]
     fn change_after_a_short_silence_does_not_shorten_the_interval() {
         let mut keepalive = Keepalive::default();
-        keepalive.moved_after(S * 3);
-        keepalive.moved_after(S * 3);
+        keepalive.on_mapping_changed(S * 3);
+        keepalive.on_mapping_changed(S * 3);
         assert_eq!(keepalive.interval(), DEFAULT_INTERVAL);
     }
 }

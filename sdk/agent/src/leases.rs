@@ -1,12 +1,13 @@
-//! Acquires, renews and releases the application's leases, and stores their state on the server.
+//! Acquires, renews and releases leases for the application, and saves the state associated with
+//! each lease on the server.
 //!
 //! The same mechanism handles *decisions*, which are cluster-wide, write-once values (see
 //! `decisions`).
 //!
-//! The node always considers a lease lost before the server can expire it. It counts the TTL from
-//! when it *sent* the last acknowledged renewal, which is before the server started counting. It
-//! also subtracts a tenth of the TTL to give the application time to stop any work protected by the
-//! lease.
+//! The node always considers a lease lost before the server can expire it. It measures the TTL from
+//! the moment it *sent* the last acknowledged renewal, whereas the server's timer starts later. The
+//! node also subtracts a tenth of the TTL to give the application time to stop any work protected
+//! by the lease.
 //!
 //! Requests survive the loss of the control connection. Pending requests are resent after the node
 //! rejoins, even if it joins a different server. A repeated acquire request keeps its request ID,

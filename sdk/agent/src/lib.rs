@@ -29,8 +29,8 @@
 //! * `nat` discovers the behavior of the node's NATs. The main socket learns its mapping from the
 //!   server's primary address and never contacts its other addresses. The server then sends a
 //!   packet (a *dial-back*) from one of those addresses. If it arrives, the node is publicly
-//!   reachable. In parallel, a probe socket on another port runs the RFC 5780 tests. The node just
-//!   reports the results; the server classifies the node.
+//!   reachable. In parallel, a probe socket on another port runs the RFC 5780 tests. The node
+//!   reports the results to the server, which classifies it.
 //! * `path` manages the path to one peer. When the server introduces two nodes, each receives a
 //!   single-use *ticket* with the peer's candidates and a key for each direction. Connectivity
 //!   checks find the candidate pairs that work, consent checks keep them alive, and the best pair
@@ -40,21 +40,21 @@
 //!   relayed path is later upgraded to a direct one if possible.
 //! * `leases` manages the application's leases and tracks how long each is guaranteed to last.
 //! * `rooms` tracks the node's rooms and their members. This state survives a server outage.
-//! * `agent/rendezvous` handles introductions while the server is offline. Publicly reachable peers
-//!   then introduce the nodes that are connected to them. Both nodes sign the resulting ticket, so
-//!   the introducer does not have to be trusted.
+//! * `agent/rendezvous` handles introductions while the server is offline. During an outage,
+//!   publicly reachable peers introduce the nodes connected to them. Both nodes sign the resulting
+//!   ticket, so the introducer does not have to be trusted.
 //!
 //! # Invariants
 //!
-//! * The main socket sends to only three kinds of address: the server's primary address, an active
-//!   ticket's candidates (if `network` allows them), and the source of a connectivity check
-//!   authenticated with an active ticket. No ticket can make the socket exceed the per-address rate
-//!   limit in `path/pace`.
-//! * A ticket is used only once and allows a limited number of checks over a limited time. Ports
-//!   are guessed only at the address and within the port range specified in the ticket, for one
-//!   ticket at a time, and at no more than 667 guesses per second.
-//! * If the cluster is effectively PRIVATE, or the user requires it to be (`Config::expect`), no
-//!   datagram is sent to a public address and no STUN server is queried.
+//! * The main socket only sends to the server's primary address, to an active ticket's candidates
+//!   (after filtering by `network`), and to the sender of a connectivity check authenticated with
+//!   an active ticket. No ticket can make the socket exceed the per-address rate limit in
+//!   `path/pace`.
+//! * A ticket is used only once and allows a limited number of checks over a limited time. Port
+//!   guessing is confined to the IP address and port range in the ticket. It runs for one ticket at
+//!   a time, at up to 667 guesses per second.
+//! * If the cluster is operating as PRIVATE, or `Config::expect` requires a PRIVATE cluster, the
+//!   node never sends a datagram to a public address or queries a STUN server.
 //! * No input from the network can cause a panic, and every table has a size limit.
 //!
 //! Sockets, TLS, QUIC, name resolution and storage are outside the scope of this crate.

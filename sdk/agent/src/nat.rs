@@ -2,15 +2,15 @@
 //!
 //! * [`observer`] learns the main socket's mapping from a STUN server and keeps the mapping alive.
 //!   [`failover`] chooses which server to use.
-//! * [`dial_back`] proves that the node can receive unsolicited traffic.
-//! * [`discovery`] runs the RFC 5780 tests from separate sockets, and [`allocator`] infers from the
-//!   responses how the NAT allocates ports.
+//! * [`dial_back`] verifies that the node can receive unsolicited traffic.
+//! * [`discovery`] runs the RFC 5780 tests from separate sockets, and [`allocator`] uses the
+//!   responses to infer how the NAT allocates ports.
 //! * [`lifetime`] measures how long the NAT keeps an idle mapping. [`crate::keepalive`] derives the
 //!   keepalive interval from the result.
 //! * [`crate::route`] estimates the number of NATs.
 //!
-//! [`Nat`] runs these steps in order and reports the results to the rest of the agent as [`News`].
-//! It also tracks the port mappings that the driver has obtained from the router.
+//! [`Nat`] runs these steps in order and reports each result to the rest of the agent as a
+//! [`NatEvent`]. It also tracks the port mappings that the driver has obtained from the router.
 
 pub(crate) mod allocator;
 mod dial_back;
@@ -38,7 +38,7 @@ use discovery::Discovery;
 pub(crate) use failover::Endpoint;
 use failover::Failover;
 use lifetime::{Lifetime, can_forget};
-use observer::{Handled, Observer};
+use observer::{Disposition, Observer};
 
 /// Delay before a discovery is repeated that lost packets or got no answer. It doubles each time, up to [`MAX_DISCOVERIES`] runs in
 /// all.
@@ -62,7 +62,7 @@ pub(crate) struct Servers {
 
 /// Results that the rest of the agent acts on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum News {
+pub(crate) enum NatEvent {
     /// The server was asked over UDP, and is expected to answer.
     Asked,
     /// The server has answered.
@@ -100,7 +100,7 @@ pub(crate) struct Nat {
     /// Ports that the router has mapped to the main socket.
     mapped: Vec<SocketAddr>,
     wants_mapping: bool,
-    news: VecDeque<News>,
+    events: VecDeque<NatEvent>,
 }
 
 impl Nat {
@@ -112,8 +112,8 @@ impl Nat {
     }
 
     /// The next result, oldest first.
-    pub(crate) fn poll_news(&mut self) -> Option<News> {
-        self.news.pop_front()
+    pub(crate) fn poll_event(&mut self) -> Option<NatEvent> {
+        self.events.pop_front()
     }
 
     fn all_observers(&self) -> impl Iterator<Item = &Observer> {
@@ -129,18 +129,18 @@ impl Nat {
     }
 
     /// A server's challenge to the main socket; other requests from that socket can use it too.
-    pub(crate) fn challenged(&self, server: SocketAddr) -> Option<&Credential> {
+    pub(crate) fn cached_credential(&self, server: SocketAddr) -> Option<&Credential> {
         self.observer(server)?.credential()
     }
 
     /// Whether a server answers over UDP; `None` if it is not asked.
-    pub(crate) fn answers(&self, server: SocketAddr) -> Option<bool> {
-        self.observer(server).map(Observer::answers)
+    pub(crate) fn is_responsive(&self, server: SocketAddr) -> Option<bool> {
+        self.observer(server).map(Observer::is_responsive)
     }
 
     /// Whether a request to a STUN server is due or under way.
-    pub(crate) fn is_asking(&self, now: Instant) -> bool {
-        self.all_observers().any(|observer| observer.is_asking(now))
+    pub(crate) fn has_pending_request(&self, now: Instant) -> bool {
+        self.all_observers().any(|observer| observer.has_pending_request(now))
     }
 
     /// The server that observes the node, or is expected to.
@@ -222,7 +222,7 @@ impl Nat {
             }
         }
         if self.observers.len() > before {
-            self.news.push_back(News::Asked);
+            self.events.push_back(NatEvent::Asked);
         }
     }
 
@@ -263,7 +263,7 @@ impl Nat {
 
     /// Handles expired timers.
     pub(crate) fn handle_timeout(&mut self, env: &mut Env, network: &Network, now: Instant) {
-        let has_answer = self.all_observers().any(Observer::answers);
+        let has_answer = self.all_observers().any(Observer::is_responsive);
         for failover in self.observers.values_mut() {
             failover.handle_timeout(env, now, has_answer);
         }
@@ -326,16 +326,16 @@ impl Nat {
     ) -> bool {
         let Some(observer) = self.observers.get_mut(&source.is_ipv6()) else { return false };
         let seen = observer.handle(env, now, source, datagram);
-        if seen == Handled::Foreign {
+        if seen == Disposition::Ignored {
             return false;
         }
         self.review_server(env, network, now);
-        self.news.push_back(News::Answered);
+        self.events.push_back(NatEvent::Answered);
         self.review_udp(env, network, now);
         self.compare_mappings(env);
-        if seen == Handled::Moved {
+        if seen == Disposition::MappingChanged {
             env.counters.rebound += 1;
-            self.news.push_back(News::Rebound);
+            self.events.push_back(NatEvent::Rebound);
         }
         true
     }
@@ -366,7 +366,7 @@ impl Nat {
     }
 
     /// Observes the mappings whose last observation is older than `since`, with a small tolerance.
-    pub(crate) fn suspect_unseen(&mut self, now: Instant, since: Instant) {
+    pub(crate) fn refresh_if_older_than(&mut self, now: Instant, since: Instant) {
         let current = || self.observers.values().map(Failover::current);
         if !current().all(|observer| observer.is_confirmed_since(since, MAX_OBSERVATION_AGE)) {
             self.suspect(now);
@@ -380,8 +380,8 @@ impl Nat {
 
     /// Schedules an observation shortly before a peer's next check. If this node's NAT has changed the mapping by then, the node
     /// should know first: handling that costs less than unanswered checks, after which neither side knows whose NAT was the cause.
-    pub(crate) fn look_before_next_check(&mut self, now: Instant, interval: Duration) {
-        for observer in self.all_observers_mut().filter(|observer| !observer.is_silent()) {
+    pub(crate) fn refresh_before_next_check(&mut self, now: Instant, interval: Duration) {
+        for observer in self.all_observers_mut().filter(|observer| !observer.is_unresponsive()) {
             observer.schedule_refresh_at(now, now + interval.mul_f64(OBSERVE_AFTER_FRACTION), interval);
         }
     }
@@ -389,7 +389,7 @@ impl Nat {
     /// Notes the discovery's result; an incomplete one is made again later.
     fn advance(&mut self, now: Instant) {
         if let Some(mapping) = self.discovery.as_ref().and_then(Discovery::mapping_found) {
-            self.news.push_back(News::Mapping(mapping));
+            self.events.push_back(NatEvent::Mapping(mapping));
         }
         let Some(done) = self.discovery.take_if(|discovery| discovery.is_done()) else { return };
         if done.is_complete() {
@@ -416,7 +416,7 @@ impl Nat {
         let Some(done) = self.lifetime.take_if(|lifetime| lifetime.is_done()) else { return };
         match (done.remembered(), done.forgotten()) {
             (Some(life), _) => env.keepalive.measured(life),
-            (None, Some(silence)) => env.keepalive.moved_after(silence),
+            (None, Some(silence)) => env.keepalive.on_mapping_changed(silence),
             (None, None) => {}
         }
         if let (Some(behavior), Some(life)) = (&mut self.behavior, done.remembered()) {
@@ -428,11 +428,12 @@ impl Nat {
     /// Notes which server observes the node. The way to another one may lead through other NATs, so the discovery begins again.
     fn review_server(&mut self, env: &mut Env, network: &Network, now: Instant) {
         let observers = || self.observers.values().map(Failover::current);
-        let Some(server) = observers().find(|observer| !observer.is_silent()).map(Observer::server) else {
+        let Some(server) = observers().find(|observer| !observer.is_unresponsive()).map(Observer::server)
+        else {
             return;
         };
         if self.current.replace(server).is_some_and(|former| former != server) {
-            self.news.push_back(News::Switched);
+            self.events.push_back(NatEvent::Switched);
             self.stop_discovery(env);
             self.discoveries = 0;
             self.start(env, network, now);
@@ -442,7 +443,7 @@ impl Nat {
     /// Notes whether UDP reaches the server at all: while the control connection is there, silence of all families
     /// has no other cause.
     fn review_udp(&mut self, env: &mut Env, network: &Network, now: Instant) {
-        let is_blocked = !self.observers.is_empty() && self.all_observers().all(Observer::is_silent);
+        let is_blocked = !self.observers.is_empty() && self.all_observers().all(Observer::is_unresponsive);
         if is_blocked == self.behavior.is_some_and(|behavior| behavior.udp_blocked) {
             return;
         }
@@ -452,13 +453,13 @@ impl Nat {
             // The server answers now.
             self.discoveries = 0;
             self.start(env, network, now);
-            self.news.push_back(News::Unblocked);
+            self.events.push_back(NatEvent::Unblocked);
         }
     }
 
     fn report_behavior(&mut self) {
         if let Some(behavior) = self.behavior.filter(|_| self.servers.is_some()) {
-            self.news.push_back(News::Behavior(behavior));
+            self.events.push_back(NatEvent::Behavior(behavior));
         }
     }
 

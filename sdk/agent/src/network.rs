@@ -1,5 +1,5 @@
-//! Tracks the node's local addresses. Decides which ones to advertise as candidates and which
-//! remote addresses the node may send to.
+//! Tracks the node's local addresses and decides which ones to advertise to peers. This module also
+//! determines which remote addresses the node is allowed to send to.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -92,7 +92,7 @@ impl Network {
     }
 
     /// Whether an address has been added since `before`, when the machine's addresses were known already.
-    pub(crate) fn has_come_back(&self, before: &Self) -> bool {
+    pub(crate) fn has_gained_address(&self, before: &Self) -> bool {
         !before.interfaces.is_empty() && self.has_more_than(before)
     }
 

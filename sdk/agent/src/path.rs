@@ -9,12 +9,13 @@
 //!
 //! # Lifecycle
 //!
-//! 1. An introduction delivers a **ticket** ([`Introduced`]), which contains the peer's candidates
-//!    and a key for each direction. Both nodes send connectivity checks to all candidates at the
-//!    same time ([`punch`]), from the main socket and through each relay allocation. If an
-//!    authenticated check arrives from an address that the peer did not advertise, the node
-//!    responds and immediately checks that address too. If a symmetric NAT is involved, the nodes
-//!    follow complementary plans ([`plan`]) to predict or guess its ports ([`guesses`]).
+//! 1. When the server introduces two nodes, each receives a **ticket** ([`TicketParams`])
+//!    containing the peer's candidates and a key for each direction. Both nodes send connectivity
+//!    checks to all candidates at the same time ([`punch`]), from the main socket and through each
+//!    relay allocation. If an authenticated check arrives from an address that the peer did not
+//!    advertise, the node responds and immediately checks that address too. If a symmetric NAT is
+//!    involved, the nodes follow complementary plans ([`plan`]) to predict or guess its ports
+//!    ([`guesses`]).
 //! 2. A pair becomes **valid** when the peer responds to a check that this node sent on it. The
 //!    best valid pair is **selected** ([`pairs`]) and reported as [`Output::Path`]. Direct pairs
 //!    are preferred over relayed ones, and the fastest pair wins among those of the same kind.
@@ -22,20 +23,20 @@
 //!    local address changed or the peer sent from a new address, all pairs are checked immediately
 //!    ([`validation`]). Pairs that drop data are avoided ([`black_hole`]).
 //! 4. A **relayed** path periodically requests a new ticket to try for a direct connection. In the
-//!    meantime, it moves to the best relay ([`relay_choice`]).
+//!    meantime, the path moves to the best available relay ([`relay_choice`]).
 //! 5. While data is flowing, the path measures routes through other peers. A route that is
 //!    consistently faster is used as a **detour** ([`detours`]).
-//! 6. The path is finished when it has no pairs and no tickets left ([`PathAgent::is_over`]). Its
-//!    owner decides whether to request a new introduction.
+//! 6. The path is finished when it has no pairs and no tickets left ([`PathAgent::is_finished`]).
+//!    Its owner decides whether to request a new introduction.
 //!
 //! # Invariants
 //!
 //! * Nothing is sent to a peer without a ticket, and the per-address rate limit in [`pace`] is
 //!   never exceeded.
-//! * The node only responds to checks authenticated with a ticket's key. A response is only
-//!   accepted if it matches a check this node sent and arrives on the same pair.
-//! * Port guessing is limited to the IP address and port range in the ticket, and to one ticket per
-//!   node at a time.
+//! * The node ignores checks that are not authenticated with a ticket's key. A response must match
+//!   a check this node sent and arrive on the same pair.
+//! * Port guessing is limited to the IP address and port range in the ticket, and runs for only one
+//!   ticket at a time.
 
 mod black_hole;
 mod checks;
@@ -78,9 +79,9 @@ use punch::Punch;
 use relay_choice::RelayChoice;
 use validation::{Cause, PathValidation};
 
-/// The backoff between attempts to upgrade a relayed path to a direct one. Each attempt costs a
-/// ticket and its checks, and NATs that block a direct path will keep blocking it until one of the
-/// networks changes.
+/// The backoff between attempts to upgrade a relayed path to a direct one. Each attempt requires a
+/// new introduction and another round of connectivity checks, and NATs that block a direct path
+/// will keep blocking it until one of the networks changes.
 const UPGRADE_BACKOFF: BackoffConfig =
     BackoffConfig { base: Duration::from_secs(15), max: Duration::from_secs(600), give_up_after: None };
 /// The interval between upgrade attempts if the known NAT behaviors rule out a direct path. A node
@@ -93,9 +94,9 @@ const BUSY_UPGRADE_INTERVAL: Duration = Duration::from_secs(15);
 /// observe the new mapping.
 const UPGRADE_DELAY: Duration = Duration::from_secs(1);
 
-/// This node's half of a ticket.
+/// This node's parameters for one hole punching attempt (a *ticket*).
 #[derive(Debug)]
-pub(crate) struct Introduced {
+pub(crate) struct TicketParams {
     pub(crate) keys: TicketKeys,
     /// The addresses at which the peer may be reachable.
     pub(crate) candidates: Vec<Candidate>,
@@ -115,7 +116,7 @@ pub(crate) struct Introduced {
     /// do this.
     pub(crate) is_probe: bool,
     /// Whether this node requested the introduction.
-    pub(crate) is_asked: bool,
+    pub(crate) is_requested: bool,
     /// When connection setup began. Used to report the setup time to the application.
     pub(crate) since: Instant,
 }
@@ -123,13 +124,13 @@ pub(crate) struct Introduced {
 /// An input to [`PathAgent::handle`].
 pub(crate) enum Input<'a> {
     /// A new ticket for this peer has arrived.
-    Introduced(Box<Introduced>),
+    Introduced(Box<TicketParams>),
     /// The peer can also be reached at these relayed addresses.
     Relayed { ticket: TicketId, remotes: &'a [SocketAddr] },
     /// The peer sent a check, which [`PathAgent::authenticate`] has matched to this ticket.
     Check { pair: CandidatePair, ticket: TicketId, check: &'a Datagram<'a> },
     /// A response to one of this path's checks has arrived.
-    CheckResponse { pair: CandidatePair, answer: &'a Datagram<'a> },
+    CheckResponse { pair: CandidatePair, response: &'a Datagram<'a> },
     /// The driver has opened `count` of the sockets requested by [`Output::OpenSockets`].
     SocketsOpened { ticket: TicketId, first: u16, count: u16 },
     /// A relay has granted this node a new allocation.
@@ -140,18 +141,19 @@ pub(crate) enum Input<'a> {
     /// An allocation was lost or released.
     AllocationLost(AllocationId),
     /// The TURN channel that this pair needs to carry data was bound or lost.
-    Channel { pair: CandidatePair, is_there: bool },
+    Channel { pair: CandidatePair, is_bound: bool },
     /// This node's NAT has assigned it a new mapping.
     Rebound,
-    /// Some other event may have broken any of the pairs, so all of them have to be validated.
+    /// Some pairs may have stopped working, so all of them must be checked again.
     Revalidate,
     /// This node's network has changed, so pairs that failed before may work now.
     NewNetwork,
     /// The cluster has become more restrictive. Cancels all tickets and drops the pairs that are no
     /// longer allowed.
     Restrict,
-    /// These peers, nearest first, can forward datagrams to this peer. A route through one of them
-    /// is used once it has stayed faster for the time given by `after`.
+    /// The `carriers` are other peers that can forward datagrams to this one, ordered nearest
+    /// first. A route through a carrier is used once it has been consistently faster for the
+    /// duration `after`.
     Carriers { carriers: &'a [NodeId], after: Duration },
     /// The server has chosen these relays for the path.
     RelayChoice(Vec<IpAddr>),
@@ -175,7 +177,7 @@ pub(crate) enum Input<'a> {
     /// The application no longer uses the path.
     Release,
     /// An upgrade attempt's [`Output::Introduce`] request was not granted.
-    NotIntroduced,
+    IntroductionFailed,
     /// The peer is no longer a member. Cancels all tickets and closes the path.
     Revoked,
 }
@@ -195,7 +197,7 @@ pub(crate) enum Output {
     /// Send data on this path from now on. `None` means that no pair is left.
     Path(Option<Path>),
     /// Accept the peer's data on this pair as well.
-    Hear(CandidatePair),
+    AcceptFrom(CandidatePair),
     /// The last pair has failed. This is not emitted when the path is released.
     Lost {
         /// Whether the application is still using the path.
@@ -205,9 +207,9 @@ pub(crate) enum Output {
     Reached,
     /// A check and its response have refreshed the NAT mappings, so the next check is not needed
     /// for another keepalive interval.
-    KeptAlive,
-    /// This node's NAT mapping may have changed. Query the STUN server, unless the mapping has
-    /// already been confirmed later than `since`.
+    MappingRefreshed,
+    /// This node's NAT mapping may have changed. Query the STUN server, unless it has already
+    /// confirmed the mapping after `since`.
     Observe { since: Option<Instant> },
     /// The path may need an allocation.
     Allocate,
@@ -221,12 +223,13 @@ pub(crate) enum Output {
     BlackHole(Option<BlackHole>),
     /// Request a new introduction to the peer.
     Introduce(Reason),
-    /// The peer's first check for this ticket came from an address that the path has not sent to.
+    /// The peer's first check for this ticket arrived before the path had sent anything to that
+    /// address.
     Unsolicited { ticket: TicketId, from: IpAddr },
     /// Report a ticket's outcome and round-trip time to the server.
     Outcome { ticket: TicketId, outcome: TicketOutcome, rtt: Option<Duration> },
     /// A ticket has finished. The plan is included for use in error messages.
-    Over { ticket: TicketId, plan: Plan },
+    TicketEnded { ticket: TicketId, plan: Plan },
     /// This node's NAT assigns ports sequentially, and the last known port is now out of date.
     PortsUsed,
     /// The path only existed for a server-initiated connectivity test and can be released.
@@ -247,7 +250,7 @@ enum Timer {
     Ticket(TicketId),
     Consent,
     Validation,
-    Unreached,
+    Reachability,
     Reuse,
     SizeTest,
     HoldDown,
@@ -282,7 +285,7 @@ pub(crate) struct PathAgent {
     /// Whether the peer's NAT uses address- and port-dependent filtering, according to the latest
     /// introduction.
     is_strict: bool,
-    /// Whether the latest ticket needed only plain checks, which makes another attempt cheap.
+    /// Whether the latest ticket required no port guessing, which makes another attempt cheap.
     is_cheap_to_punch: bool,
     timers: SmallTimers<Timer>,
     outputs: VecDeque<Output>,
@@ -318,7 +321,7 @@ impl PathAgent {
             Input::Introduced(introduced) => self.on_introduced(now, cx, *introduced),
             Input::Relayed { ticket, remotes } => self.on_relayed_candidates(now, cx, ticket, remotes),
             Input::Check { pair, ticket, check } => self.on_check(now, cx, pair, ticket, check),
-            Input::CheckResponse { pair, answer } => self.on_check_response(now, cx, pair, answer),
+            Input::CheckResponse { pair, response } => self.on_check_response(now, cx, pair, response),
             Input::SocketsOpened { ticket, first, count } => {
                 if let Some(punch) = self.tickets.get_mut(&ticket) {
                     punch.on_sockets_opened(first, count);
@@ -333,10 +336,10 @@ impl PathAgent {
             }
             Input::AllocationLost(id) => {
                 let change = self.pairs.allocation_lost(id);
-                self.changed(cx, change);
+                self.report_change(cx, change);
             }
-            Input::Channel { pair, is_there: true } => self.on_channel_bound(cx, pair),
-            Input::Channel { pair, is_there: false } => self.retain(cx, |other| other != pair),
+            Input::Channel { pair, is_bound: true } => self.on_channel_bound(cx, pair),
+            Input::Channel { pair, is_bound: false } => self.retain(cx, |other| other != pair),
             Input::Rebound => self.rebound(now, cx),
             Input::Revalidate => self.start_validation(now, cx, Cause::Other),
             Input::NewNetwork => {
@@ -351,22 +354,22 @@ impl PathAgent {
             Input::Busy => self.on_busy(now),
             Input::Unheard => {
                 self.leave_detour();
-                self.pairs.unheard(now);
+                self.pairs.check_selected_if_responsive(now);
                 self.check_consent(now, cx);
             }
             Input::Paused => {
-                self.pairs.unheard(now);
+                self.pairs.check_selected_if_responsive(now);
                 self.check_consent(now, cx);
             }
             Input::ProbeSize { is_doubted } => self.test_size(now, cx, is_doubted),
             Input::DataLost(loss) => self.data_lost(now, cx, loss),
             Input::Hold => self.is_held = true,
             Input::Reused => {
-                self.pairs.busy(now);
+                self.pairs.mark_busy(now);
                 self.validate_reused(now, cx);
             }
             Input::Release => self.release(),
-            Input::NotIntroduced => self.schedule_upgrade(now, cx),
+            Input::IntroductionFailed => self.schedule_upgrade(now, cx),
             Input::Revoked => {
                 self.end_all_tickets(now, cx);
                 self.release();
@@ -383,7 +386,7 @@ impl PathAgent {
                 Timer::Ticket(ticket) => self.run_ticket(now, cx, ticket),
                 Timer::Consent => self.check_consent(now, cx),
                 Timer::Validation => self.run_validation(now, cx),
-                Timer::Unreached => self.still_unreached(),
+                Timer::Reachability => self.on_reachability_timeout(),
                 Timer::Reuse => self.validate_reused(now, cx),
                 Timer::SizeTest => self.follow_probe(now, cx),
                 Timer::HoldDown => self.set_avoids_udp(cx, false),
@@ -418,13 +421,14 @@ impl PathAgent {
         self.pairs.kind()
     }
 
-    /// Returns whether this node requested the path, and is therefore responsible for restoring it.
+    /// Returns whether this node requested the path, which makes it responsible for restoring the
+    /// path.
     pub(crate) fn is_held(&self) -> bool {
         self.is_held
     }
 
     /// Returns whether the path has neither a selected pair nor a ticket that could produce one.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         !self.is_open() && self.tickets.is_empty()
     }
 
@@ -453,13 +457,13 @@ impl PathAgent {
         self.pairs.extra_sockets()
     }
 
-    /// Returns whether the path is using an allocation or may need one soon. An idle path's tickets
-    /// do not count, since no data is waiting on their outcome.
+    /// Returns whether the path is using an allocation or may need one soon. Tickets that arrived
+    /// while the path was idle do not count, since no data is waiting on their outcome.
     pub(crate) fn needs_allocation(&self) -> bool {
         self.pairs.uses_any_allocation() || self.tickets.values().any(|punch| !punch.is_path_idle)
     }
 
-    /// Returns whether the path is relayed, or the NATs allow only a relayed path.
+    /// Returns whether the path is relayed or the NATs rule out a direct path.
     pub(crate) fn is_relayed(&self) -> bool {
         self.is_relay_only || self.kind() == Some(PathKind::Relayed)
     }
@@ -491,7 +495,7 @@ impl PathAgent {
         }
         self.timers.set(Timer::Consent, self.pairs.deadline());
 
-        if self.is_over() {
+        if self.is_finished() {
             self.timers = SmallTimers::default();
             self.validation = None;
             self.upgrade_backoff = None;
@@ -519,12 +523,12 @@ impl PathAgent {
 
         let change = self.pairs.select();
         let has_no_alternative = change == Change::None;
-        self.changed(cx, change);
-        self.grown_silent(now, selected_unanswered, has_no_alternative);
+        self.report_change(cx, change);
+        self.on_unanswered_checks(now, selected_unanswered, has_no_alternative);
     }
 
     /// Reports a change of the selected pair to the owner.
-    fn changed(&mut self, cx: &mut Context<'_>, change: Change) {
+    fn report_change(&mut self, cx: &mut Context<'_>, change: Change) {
         match change {
             Change::None => {}
             Change::Selected(path) => {
@@ -544,7 +548,7 @@ impl PathAgent {
     /// Drops the pairs for which `keep` returns `false`, and reports any resulting change.
     fn retain(&mut self, cx: &mut Context<'_>, keep: impl Fn(CandidatePair) -> bool) {
         let change = self.pairs.retain(keep);
-        self.changed(cx, change);
+        self.report_change(cx, change);
     }
 
     /// Adds pairs through a new allocation to all active tickets.
@@ -562,13 +566,13 @@ impl PathAgent {
     /// Handles a new TURN channel, which allows its pair to carry data.
     fn on_channel_bound(&mut self, cx: &mut Context<'_>, pair: CandidatePair) {
         if self.pairs.accepts_from(pair) {
-            self.push(Output::Hear(pair));
+            self.push(Output::AcceptFrom(pair));
         } else if !self.pairs.is_valid(pair) {
             return;
         }
 
-        let change = self.pairs.ready(pair);
-        self.changed(cx, change);
+        let change = self.pairs.mark_ready(pair);
+        self.report_change(cx, change);
         self.push(Output::Reached);
     }
 
@@ -620,7 +624,7 @@ impl PathAgent {
     /// Records that data is flowing. A busy relayed path attempts upgrades more often, since
     /// retrying is the only way to find out that a firewall has stopped blocking the direct route.
     fn on_busy(&mut self, now: Instant) {
-        self.pairs.busy(now);
+        self.pairs.mark_busy(now);
 
         if self.is_cheap_to_punch
             && let Some(due) = self.timers.get(&Timer::Upgrade)

@@ -8,8 +8,8 @@
 //! # When allocations are requested
 //!
 //! A node that is likely to be relayed requests an allocation before it connects to any peer, and
-//! holds on to it. This applies to nodes behind a symmetric NAT, nodes that cannot use UDP, and
-//! nodes without IPv4. An introduction that involves such a node already contains relayed
+//! keeps the allocation open. This applies to nodes behind a symmetric NAT, nodes that cannot use
+//! UDP, and nodes without IPv4. An introduction that involves such a node already contains relayed
 //! addresses, and channels are requested along with the first checks. As a result, the relayed path
 //! is usable 1.5 relayed round trips after the connect call: half a round trip for the
 //! introduction, plus one for a check and its response.
@@ -21,15 +21,15 @@
 //! # Falling back from UDP
 //!
 //! If the STUN server does not respond to the node's Binding request within one and a half round
-//! trips, UDP is considered blocked and the allocation is requested over a [stream](streams). If
-//! the node starts connecting before this timeout expires, or learns that a peer is trying to reach
-//! it, it does not wait. It opens the stream in parallel and closes it if UDP turns out to work.
+//! trips, UDP is considered blocked and the allocation is requested over a [stream](streams). If an
+//! outgoing or incoming connection attempt starts before this timeout expires, the node opens the
+//! stream right away. The stream is closed again if UDP turns out to work.
 //!
 //! # Lifetime
 //!
 //! An allocation outlives the control connection, because its lifetime is tied to its credential
 //! rather than to the session. A fresh credential from the same session extends the allocation. A
-//! credential from a different session does not, so the allocation has to be replaced (see
+//! credential from a different session cannot extend it, so the allocation has to be replaced (see
 //! [`replace`]).
 
 mod client;
@@ -53,7 +53,7 @@ use crate::network::Network;
 use crate::path::{Allocation, Allocations};
 use crate::small::SmallMap;
 use crate::stun::{Credential, Datagram, Method};
-use client::{Access, Client};
+use client::{Access, Client, ClientEvent};
 use dial::Dial;
 use recovery::Recovery;
 pub(crate) use replace::{Demand, Use};
@@ -68,7 +68,7 @@ const MAX_ALTERNATES: usize = 8;
 const UNUSED_LIFETIME: Duration = Duration::from_secs(60);
 /// How long to wait for a Binding response before trying a stream, as a multiple of the control
 /// connection's round-trip time. The response normally takes one round trip. If UDP works and the
-/// response was merely delayed or lost, the stream is closed as soon as one arrives.
+/// response was merely delayed or lost, the stream is closed as soon as a response arrives.
 const UDP_TIMEOUT_ROUND_TRIPS: f64 = 1.5;
 /// Lower bound on the UDP timeout.
 const MIN_UDP_TIMEOUT: Duration = Duration::from_millis(50);
@@ -101,15 +101,16 @@ pub(crate) struct Context<'a> {
     pub(crate) env: &'a mut Env,
     pub(crate) network: &'a Network,
     /// Looks up the credential from a server's most recent challenge to the main socket.
-    pub(crate) challenged: &'a dyn Fn(SocketAddr) -> Option<&'a Credential>,
+    pub(crate) cached_credential: &'a dyn Fn(SocketAddr) -> Option<&'a Credential>,
 }
 
 /// An allocation event that the agent has to act on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum News {
+pub(crate) enum RelayEvent {
     /// An allocation was granted, so its relayed addresses are available.
     Granted(AllocationId),
-    /// The relay is working again after a failure. If it restarted, it has lost the active tickets.
+    /// The relay is working again after a failure. If it restarted, it no longer knows about the
+    /// hole punching attempts in progress.
     Restored,
     /// An allocation has moved to this node's new NAT mapping.
     Moved(AllocationId),
@@ -119,7 +120,7 @@ pub(crate) enum News {
     Channel { pair: CandidatePair, channel: Option<Channel> },
     /// The relay is unreachable over both UDP and streams.
     Unreachable,
-    /// The home relay, which new pairs use, has no capacity for this node.
+    /// The home relay (the default for new pairs) has no capacity for this node.
     Refused,
     /// The relayed addresses to advertise may have changed.
     Candidates,
@@ -155,12 +156,12 @@ pub(crate) struct Relays {
     /// stops allocating in advance.
     is_displaced: bool,
     clients: SmallMap<AllocationId, Client>,
-    /// The paths' view of the allocations.
+    /// The allocation state exposed to the paths.
     allocations: Allocations,
     /// When to check whether the allocations are still needed.
-    review: Option<Instant>,
+    review_at: Option<Instant>,
     /// When to retry after a failed attempt to allocate.
-    retry: Option<Instant>,
+    next_retry: Option<Instant>,
     udp: Udp,
     dial: Dial,
     recovery: Recovery,
@@ -176,10 +177,10 @@ pub(crate) struct Relays {
     /// When to run the next step of replacing an allocation.
     replace_at: Option<Instant>,
     /// When new introductions were last requested to move peers to a new allocation.
-    asked_at: Option<Instant>,
+    reintroduced_at: Option<Instant>,
     /// Whether the node's NAT is known to use a different mapping for each destination.
     is_symmetric: bool,
-    news: VecDeque<News>,
+    events: VecDeque<RelayEvent>,
 }
 
 impl Relays {
@@ -191,7 +192,7 @@ impl Relays {
         });
         if !is_same {
             // Earlier failures involved a different relay or credential, so do not back off.
-            self.retry = None;
+            self.next_retry = None;
             self.is_displaced = false;
         }
 
@@ -209,8 +210,8 @@ impl Relays {
             Udp::Unknown | Udp::Works | Udp::Blocked => None,
         };
         let timers = [
-            self.review,
-            self.retry,
+            self.review_at,
+            self.next_retry,
             udp_deadline,
             self.dial.poll_timeout(),
             self.suspect_until,
@@ -222,18 +223,18 @@ impl Relays {
     }
 
     /// Returns the oldest pending event.
-    pub(crate) fn poll_news(&mut self) -> Option<News> {
-        self.news.pop_front()
+    pub(crate) fn poll_event(&mut self) -> Option<RelayEvent> {
+        self.events.pop_front()
     }
 
     /// Records that a path or a request needs an allocation.
     ///
-    /// If the node is only backing off because the relay turned down an advance allocation, the
-    /// retry delay is canceled.
-    pub(crate) fn need(&mut self) {
+    /// The relay may have rejected an earlier allocation that was requested before it was needed.
+    /// The retry delay from such a rejection is canceled.
+    pub(crate) fn mark_needed(&mut self) {
         self.is_needed = true;
         if std::mem::take(&mut self.is_displaced) {
-            self.retry = None;
+            self.next_retry = None;
         }
     }
 
@@ -241,22 +242,22 @@ impl Relays {
         self.clients.keys().copied()
     }
 
-    /// Requests an allocation unless one exists, because traffic may have to be relayed soon.
-    pub(crate) fn want(&mut self, now: Instant, cx: &mut Context<'_>) {
+    /// Requests an allocation if there is none. Called when traffic may need to be relayed soon.
+    pub(crate) fn ensure_allocation(&mut self, now: Instant, cx: &mut Context<'_>) {
         if self.server.is_none() {
             return;
         }
 
         if !self.has_allocation() && self.may_try(now) {
-            self.retry = None;
+            self.next_retry = None;
             self.allocate(now, cx);
         }
-        self.review = Some(now + UNUSED_LIFETIME);
+        self.review_at = Some(now + UNUSED_LIFETIME);
     }
 
     /// Returns whether the retry delay, if any, has elapsed.
     fn may_try(&self, now: Instant) -> bool {
-        self.retry.is_none_or(|at| at <= now)
+        self.next_retry.is_none_or(|at| at <= now)
     }
 
     /// Requests an allocation over UDP if possible, and over a stream otherwise.
@@ -277,7 +278,7 @@ impl Relays {
             return;
         };
 
-        let credential = (cx.challenged)(server).cloned();
+        let credential = (cx.cached_credential)(server).cloned();
         let access = Access {
             socket: Socket::Main,
             server,
@@ -313,7 +314,7 @@ impl Relays {
 
     /// Handles a UDP response from the server. Streams that do not carry an allocation yet are no
     /// longer needed, so they are closed.
-    pub(crate) fn udp_works(&mut self, now: Instant, cx: &mut Context<'_>, is_needed: bool) {
+    pub(crate) fn on_udp_response(&mut self, now: Instant, cx: &mut Context<'_>, is_needed: bool) {
         self.recovery.udp_until = None;
         if self.udp == Udp::Works {
             return;
@@ -326,12 +327,12 @@ impl Relays {
         }
 
         if is_needed || self.expects_relaying(cx.network) {
-            self.want(now, cx);
+            self.ensure_allocation(now, cx);
         }
     }
 
     /// Handles the result of NAT discovery. A node behind a symmetric NAT allocates in advance.
-    pub(crate) fn mapping_found(&mut self, now: Instant, cx: &mut Context<'_>, mapping: Mapping) {
+    pub(crate) fn on_mapping_discovered(&mut self, now: Instant, cx: &mut Context<'_>, mapping: Mapping) {
         let is_symmetric = match mapping {
             Mapping::AddressDependent | Mapping::AddressAndPortDependent => true,
             Mapping::None | Mapping::EndpointIndependent => false,
@@ -339,7 +340,7 @@ impl Relays {
 
         let was_symmetric = std::mem::replace(&mut self.is_symmetric, is_symmetric);
         if is_symmetric && !was_symmetric {
-            self.want(now, cx);
+            self.ensure_allocation(now, cx);
         }
     }
 
@@ -350,21 +351,21 @@ impl Relays {
         }
 
         if matches!(self.udp, Udp::Waiting { until } if until <= now) {
-            self.give_up_udp(now, cx);
+            self.mark_udp_blocked(now, cx);
         }
         self.run_recovery(now, cx, demand.is_idle);
         self.run_streams(now, cx.env);
 
         self.is_needed = demand.is_any;
         let is_needed = demand.is_any || self.expects_relaying(cx.network);
-        if self.retry.take_if(|at| *at <= now).is_some() && is_needed {
-            self.want(now, cx);
+        if self.next_retry.take_if(|at| *at <= now).is_some() && is_needed {
+            self.ensure_allocation(now, cx);
             self.keep_stream(now, cx.env, demand.needs_stream);
         }
 
-        if self.review.take_if(|at| *at <= now).is_some() {
+        if self.review_at.take_if(|at| *at <= now).is_some() {
             if is_needed {
-                self.review = Some(now + UNUSED_LIFETIME);
+                self.review_at = Some(now + UNUSED_LIFETIME);
                 self.replace(now, cx, demand);
             } else {
                 self.end_all(now, cx.env);
@@ -378,7 +379,7 @@ impl Relays {
     }
 
     /// Marks UDP as blocked, cancels pending UDP allocations and falls back to a stream.
-    fn give_up_udp(&mut self, now: Instant, cx: &mut Context<'_>) {
+    fn mark_udp_blocked(&mut self, now: Instant, cx: &mut Context<'_>) {
         self.udp = Udp::Blocked;
         for client in self.clients.values_mut() {
             if client.access().socket == Socket::Main && !client.is_granted() {
@@ -388,22 +389,22 @@ impl Relays {
 
         if !self.has_allocation() && !self.may_try(now) {
             // Streams have already failed, so no transport is left to try.
-            self.news.push_back(News::Unreachable);
+            self.events.push_back(RelayEvent::Unreachable);
         }
-        self.want(now, cx);
+        self.ensure_allocation(now, cx);
     }
 
     /// Returns whether to keep an allocation in advance, because most of this node's paths are
     /// likely to be relayed, at least initially.
     fn expects_relaying(&self, network: &Network) -> bool {
         let expects_relaying = self.udp == Udp::Blocked || self.is_symmetric || !network.has_uplink(false);
-        // If the relay turned down or evicted its advance allocation, the node can instead wait for
-        // the server's `Wanted` message, which announces that a peer wants to connect. However, the
-        // server only sends that message if the relay has a TCP or TLS port.
-        let can_be_wanted =
+        // If the relay rejected or evicted an allocation requested in advance, the node can instead
+        // wait for the server's `Wanted` message, which announces that a peer wants to connect.
+        // However, the server only sends that message if the relay has a TCP or TLS port.
+        let can_be_notified =
             self.server().is_some_and(|server| server.access.tcp.or(server.access.tls).is_some());
 
-        expects_relaying && !self.is_reserved && !(self.is_displaced && can_be_wanted)
+        expects_relaying && !self.is_reserved && !(self.is_displaced && can_be_notified)
     }
 
     /// Releases all allocations.
@@ -413,18 +414,18 @@ impl Relays {
         }
         self.dial.cancel(env);
 
-        self.retry = None;
-        self.review = None;
+        self.next_retry = None;
+        self.review_at = None;
         self.replace_at = None;
-        self.asked_at = None;
+        self.reintroduced_at = None;
         self.retiring.clear();
         self.recovery = Recovery::default();
 
         self.process_client_events(now, env);
         for id in self.ids().collect::<Vec<AllocationId>>() {
-            self.lost(id);
+            self.report_lost(id);
         }
-        self.news.push_back(News::Candidates);
+        self.events.push_back(RelayEvent::Candidates);
     }
 
     /// Handles a network change by checking that the allocations are still valid. If UDP was
@@ -453,14 +454,14 @@ impl Relays {
     ///
     /// The Binding exchange that revealed the mapping also provided a challenge for it, so no
     /// additional round trip is needed.
-    pub(crate) fn follow(&mut self, now: Instant, cx: &mut Context<'_>, is_relayed: bool) {
+    pub(crate) fn migrate(&mut self, now: Instant, cx: &mut Context<'_>, is_relayed: bool) {
         let is_needed = is_relayed || self.expects_relaying(cx.network);
         for client in self.clients.values_mut() {
-            let challenged = (cx.challenged)(client.access().server);
-            client.moved(cx.env, now, challenged, is_needed);
+            let cached_credential = (cx.cached_credential)(client.access().server);
+            client.on_mapping_changed(cx.env, now, cached_credential, is_needed);
         }
 
-        self.settle();
+        self.update_allocations();
     }
 
     /// Switches the current session's allocations to the latest credential.
@@ -564,39 +565,39 @@ impl Relays {
     /// Processes the clients' pending events and removes clients that have closed.
     fn process_client_events(&mut self, now: Instant, env: &mut Env) {
         for id in self.ids().collect::<Vec<AllocationId>>() {
-            while let Some(news) = self.clients.get_mut(&id).and_then(Client::poll_news) {
+            while let Some(event) = self.clients.get_mut(&id).and_then(Client::poll_event) {
                 let pair = |remote| CandidatePair { base: Base::Relay(id), remote };
-                match news {
-                    client::News::Granted => {
+                match event {
+                    ClientEvent::Granted => {
                         env.counters.allocations += 1;
-                        self.asked_at = None;
+                        self.reintroduced_at = None;
                         self.is_port_suspect = false;
 
-                        self.news.push_back(News::Granted(id));
+                        self.events.push_back(RelayEvent::Granted(id));
                         if std::mem::take(&mut self.recovery.is_interrupted) {
-                            self.news.push_back(News::Restored);
+                            self.events.push_back(RelayEvent::Restored);
                         }
                     }
-                    client::News::Followed => {
+                    ClientEvent::Moved => {
                         env.counters.allocations_moved += 1;
-                        self.news.push_back(News::Moved(id));
+                        self.events.push_back(RelayEvent::Moved(id));
                     }
-                    client::News::Bound { remote } => {
+                    ClientEvent::Bound { remote } => {
                         let channel = self.channel(id, remote);
                         self.allocations.channels.insert(pair(remote));
-                        self.news.push_back(News::Channel { pair: pair(remote), channel });
+                        self.events.push_back(RelayEvent::Channel { pair: pair(remote), channel });
                     }
-                    client::News::Forgotten { remote } => {
+                    ClientEvent::PeerRemoved { remote } => {
                         self.allocations.channels.remove(&pair(remote));
-                        self.news.push_back(News::Channel { pair: pair(remote), channel: None });
+                        self.events.push_back(RelayEvent::Channel { pair: pair(remote), channel: None });
                     }
-                    client::News::Silent => self.fell_silent(now, id),
-                    client::News::Recovered => self.recovered(env, id),
-                    client::News::Over { retry } => self.handle_failure(now, env, id, retry),
+                    ClientEvent::Silent => self.on_unresponsive(now, id),
+                    ClientEvent::Recovered => self.recovered(env, id),
+                    ClientEvent::Failed { retry } => self.handle_failure(now, env, id, retry),
                 }
             }
 
-            if self.clients.get(&id).is_some_and(Client::is_over)
+            if self.clients.get(&id).is_some_and(Client::is_closed)
                 && let Some(client) = self.clients.remove(&id)
                 && let Socket::Stream(stream) = client.access().socket
             {
@@ -604,12 +605,12 @@ impl Relays {
             }
         }
 
-        self.settle();
+        self.update_allocations();
     }
 
     /// Handles a failed allocation and schedules the next attempt, normally after `retry`.
     fn handle_failure(&mut self, now: Instant, env: &mut Env, id: AllocationId, retry: Duration) {
-        self.lost(id);
+        self.report_lost(id);
         self.is_displaced = !self.is_needed && self.clients.get(&id).is_some_and(Client::is_displaced);
         if self.is_needed && self.clients.get(&id).is_some_and(Client::was_granted) {
             self.recovery.hurry(now);
@@ -617,14 +618,14 @@ impl Relays {
 
         let is_rejected = self.clients.get(&id).is_some_and(Client::is_rejected);
         let delay = if self.fall_back_from_udp(id) { Duration::ZERO } else { retry };
-        self.retry = Some(self.recovery.retry_at(now, delay, is_rejected));
-        self.news.push_back(News::Candidates);
+        self.next_retry = Some(self.recovery.retry_at(now, delay, is_rejected));
+        self.events.push_back(RelayEvent::Candidates);
 
         if self.clients.get(&id).is_some_and(Client::is_refused) {
             // Even an error response proves that the stream carries TURN.
             self.is_port_suspect = false;
             if self.is_home() && !self.has_allocation() {
-                self.news.push_back(News::Refused);
+                self.events.push_back(RelayEvent::Refused);
             }
         }
 
@@ -634,8 +635,8 @@ impl Relays {
         }
     }
 
-    /// Updates the paths' view of the allocations.
-    fn settle(&mut self) {
+    /// Updates the allocation state exposed to the paths.
+    fn update_allocations(&mut self) {
         let allocation = |client: &Client| Allocation {
             reaches: client.reaches(),
             is_mobile: client.is_mobile(),
@@ -654,17 +655,17 @@ impl Relays {
     }
 
     /// Reports the loss of an allocation and all of its channels.
-    fn lost(&mut self, id: AllocationId) {
+    fn report_lost(&mut self, id: AllocationId) {
         let remotes: Vec<SocketAddr> =
             self.clients.get(&id).map(|client| client.remotes().collect()).unwrap_or_default();
         for remote in remotes {
             let pair = CandidatePair { base: Base::Relay(id), remote };
             self.allocations.channels.remove(&pair);
-            self.news.push_back(News::Channel { pair, channel: None });
+            self.events.push_back(RelayEvent::Channel { pair, channel: None });
         }
 
-        self.settle();
-        self.news.push_back(News::Lost(id));
+        self.update_allocations();
+        self.events.push_back(RelayEvent::Lost(id));
     }
 
     /// Returns the relayed addresses to advertise. The addresses of an allocation that is being
@@ -682,7 +683,8 @@ impl Relays {
 /// Returns the addresses a relay may redirect this node to: the relay's own addresses and those of
 /// its STUN servers.
 ///
-/// Addresses that send dial-backs are excluded, because the main socket must never send to them.
+/// Addresses used for dial-backs (inbound reachability tests) are excluded, because the main socket
+/// must never send to them.
 fn redirect_targets(access: &StunAccess, servers: &[StunServer]) -> Vec<IpAddr> {
     let relays = access.relay.iter().map(|ip| ip.to_canonical());
     let known = relays.chain(servers.iter().map(|server| server.primary.ip()));

@@ -199,7 +199,7 @@ impl Requests {
     }
 
     /// The requests among `numbers` that mean another node.
-    pub(crate) fn strays(&self, numbers: &[u32], peer: &Certificate) -> Vec<u32> {
+    pub(crate) fn mismatched(&self, numbers: &[u32], peer: &Certificate) -> Vec<u32> {
         let is_stray = |number: &&u32| {
             self.open.get(number).is_some_and(|request| !request.means(&peer.node, &peer.name))
         };

@@ -1,7 +1,8 @@
-//! Tracks the node's rooms and their members.
+//! Tracks the rooms (named groups of nodes) that this node has entered, and their members.
 //!
 //! The server forgets a node's rooms when its session closes, so the node re-enters them each time
-//! it joins. The application is only told about membership changes that happened in the meantime.
+//! it joins. This is transparent to the application, which only sees the membership changes that
+//! occurred while the node was disconnected.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -136,8 +137,7 @@ impl Rooms {
             // During an upgrade the next leader may have rooms again.
             Some(false) => {
                 for room in self.rooms.extract_if(.., |room| !room.was_entered) {
-                    let hint =
-                        "the server runs an older version that does not support rooms; upgrade it".to_owned();
+                    let hint = "the server is too old to support rooms; upgrade the server".to_owned();
                     room.tell(
                         env,
                         RoomNews::Refused(Refusal { hint, ..Refusal::new(Code::ProtocolVersion) }),

@@ -1,17 +1,18 @@
 //! Estimates the number of NATs between the node and the internet by tracing the route.
 //!
 //! A router that drops a datagram because its TTL has expired sends an ICMP error (RFC 792) from
-//! the interface facing the sender. The error's source address reveals which network is on the near
-//! side of that router. Every router with a private address may be another NAT, and the last NAT
-//! comes before the first router with a public address.
+//! the interface facing the sender. The error's source address reveals which network that interface
+//! is on. Each router with a private address is a potential NAT. The first router with a public
+//! address is assumed to be beyond the last NAT.
 //!
 //! The result is usually an upper bound, since a router with a private address might not be a NAT
 //! at all. It can also be too low if an ISP assigns public addresses to routers behind its own NAT.
-//! Only one case is conclusive: a router that responds from the node's external address is the last
-//! NAT. In all other cases, a router that fails to respond leaves the count unknown.
+//! If a router responds from the node's external address, it is definitely the last NAT. Without
+//! such a response, the count is reported as unknown if any router before the first public one
+//! fails to respond.
 //!
 //! The probes are STUN Binding requests addressed to the node's current server. The route is traced
-//! once per network, after the rest of NAT discovery, and nothing waits for the result.
+//! once per network, in the background, after the rest of NAT discovery has finished.
 
 use std::net::{IpAddr, SocketAddr};
 

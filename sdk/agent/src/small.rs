@@ -1,4 +1,5 @@
-//! Compact map, set, timer and sort implementations for up to a few hundred entries.
+//! Map, set, timer and sort implementations optimized for code size. They are intended for up to a
+//! few hundred entries.
 //!
 //! `BTreeMap` and the standard library's sort functions add 10 to 25 KiB to the binary for each
 //! element type. These replacements add a fraction of that and produce the same order, but

@@ -1,9 +1,9 @@
 //! Encoding and decoding of the STUN and TURN messages a node uses (RFC 8489, RFC 8656).
 //!
 //! This module is stricter than the underlying codec. It requires an untruncated
-//! MESSAGE-INTEGRITY-SHA256 attribute and rejects any challenge that does not offer SHA-256. A node
-//! only talks to its own cluster's servers, which all support SHA-256, so a challenge without it
-//! indicates a downgrade attack.
+//! MESSAGE-INTEGRITY-SHA256 attribute and rejects any challenge that does not offer SHA-256. Nodes
+//! only talk to their own cluster's servers, all of which support SHA-256. A challenge that omits
+//! SHA-256 indicates a downgrade attack.
 //!
 //! Encoding cannot fail, because every attribute used here has a fixed or bounded length.
 
@@ -103,7 +103,7 @@ pub(crate) use meetpoint_stun::message::Class;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Method {
     Binding,
-    /// An answer of the relay, to one of the requests in [`Ask`].
+    /// An answer of the relay, to one of the requests in [`TurnRequest`].
     Turn,
     /// Bytes of a peer, through the relay.
     Data,
@@ -377,7 +377,7 @@ pub(crate) fn check_answer(
 
 /// The requests of a relay's client (RFC 8656).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Ask {
+pub(crate) enum TurnRequest {
     /// Relayed addresses: an IPv4 one, and an IPv6 one if the server has any. A mobile allocation comes with a ticket.
     Allocate { is_mobile: bool },
     /// Keep the allocation for this long. Zero ends it.
@@ -390,7 +390,7 @@ pub(crate) enum Ask {
     Bind { number: u16, peer: SocketAddr },
 }
 
-impl Ask {
+impl TurnRequest {
     /// The request, under the credential; without one, to be challenged.
     pub(crate) fn write(&self, id: TransactionId, credential: Option<&Credential>) -> Vec<u8> {
         let method = match self {

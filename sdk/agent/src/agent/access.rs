@@ -1,5 +1,5 @@
-//! Keeps the node's access control state up to date: its per-peer permissions, its pass (JWT) and
-//! its rooms.
+//! Tracks the node's access control state: its per-peer permissions, its pass (the JWT it joined
+//! with) and its rooms (named groups of nodes).
 //!
 //! A *permit* is the set of permissions that the access rules grant between this node and one peer.
 //! The agent only tracks permits; the driver enforces them on each connection.

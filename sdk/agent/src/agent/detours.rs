@@ -1,4 +1,5 @@
-//! Selects the peers that may forward this node's datagrams to other peers.
+//! Chooses which peers can act as intermediate hops, forwarding this node's datagrams to other
+//! peers.
 
 use std::time::{Duration, Instant};
 

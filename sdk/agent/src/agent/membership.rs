@@ -1,8 +1,9 @@
 //! Updates the rest of the agent when the session, the cluster or the local network changes.
 //!
-//! After joining, the agent starts NAT discovery, relaying and so on, depending on whether the
-//! cluster is effectively PUBLIC or PRIVATE (its *effective network*). It also keeps the server up
-//! to date with the node's candidates: the addresses where peers may be able to reach it.
+//! A cluster operates as either PUBLIC or PRIVATE at any given time; this is its *effective
+//! network*. After joining, the agent uses the effective network to decide whether to start
+//! components such as NAT discovery and relaying. The agent also keeps the server informed of the
+//! node's candidates: the addresses where peers may be able to reach it.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -13,7 +14,7 @@ use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, addr};
 use super::Agent;
 use super::sites::{RelayList, Sites};
 use crate::api::Event;
-use crate::control::Welcomed;
+use crate::control::WelcomeInfo;
 use crate::env::ServerClock;
 use crate::network::{Network, Reach};
 use crate::requests::Purpose;
@@ -24,14 +25,14 @@ pub(super) type ReportedCandidates = [Vec<SocketAddr>; 3];
 
 impl Agent {
     /// Handles the start of a session. The server has no state from earlier sessions, so the node
-    /// resends its reports, offered services and pending requests.
-    pub(super) fn joined(&mut self, now: Instant, mut membership: Welcomed) {
-        let Welcomed { kind, effective, again, .. } = membership;
+    /// resends its reports, service list and pending requests.
+    pub(super) fn on_joined(&mut self, now: Instant, mut membership: WelcomeInfo) {
+        let WelcomeInfo { kind, effective, is_rejoin, .. } = membership;
         let revoked = std::mem::take(&mut membership.revoked);
         if self.is_at_home() {
             self.set_has_rules(now, membership.has_rules);
         }
-        self.env.event(Event::Joined { effective, kind, again });
+        self.env.event(Event::Joined { effective, kind, again: is_rejoin });
 
         self.present.clear();
         self.reported_candidates = None;
@@ -47,10 +48,10 @@ impl Agent {
         self.resend_offers(now);
         self.leases.joined(&mut self.env, now, supports_leases);
         for text in &revoked {
-            self.peer_revoked(now, text);
+            self.on_peer_revoked(now, text);
         }
 
-        // The peer may never have received a ticket issued during the previous session.
+        // Tickets issued during the previous session may never have reached the peer.
         self.requests.detach(|request| matches!(request.purpose, Purpose::Repair(_) | Purpose::Roam(_)));
         for number in self.requests.unanswered() {
             self.send_request(now, number);
@@ -61,13 +62,13 @@ impl Agent {
             // Peers only learn a node's name from its certificate, which they receive in an
             // introduction.
             for peer in self.peers_to_reintroduce() {
-                self.ask_anew(now, peer);
+                self.request_reintroduction(now, peer);
             }
         }
     }
 
     /// Handles the loss of the session by stopping everything that depends on the server.
-    pub(super) fn session_ended(&mut self, now: Instant) {
+    pub(super) fn on_session_ended(&mut self, now: Instant) {
         self.reset_power();
         self.nat.stop(&mut self.env);
         self.leases.server_lost();
@@ -82,20 +83,29 @@ impl Agent {
 
     /// Handles a session that was resumed by a new leader. The new leader has none of the state the
     /// node sent earlier, so this is treated as a disconnect followed by a join.
-    pub(super) fn resumed(&mut self, now: Instant, resumption: Resumption) {
+    pub(super) fn on_resumed(&mut self, now: Instant, resumption: Resumption) {
         let Some(previous) = self.membership.clone() else { return };
         let Resumption { effective, now_unix_ms, stun, revoked, leaderless, has_rules, .. } = resumption;
 
-        self.session_ended(now);
+        self.on_session_ended(now);
         if !self.is_acceptable_network(&previous, effective) {
             return self.reject_network_change(now, &previous, effective);
         }
 
         let stun = if effective == EffectiveNetwork::Public { stun } else { None };
         let clock = ServerClock { at: now, unix_ms: now_unix_ms };
-        self.joined(
+        self.on_joined(
             now,
-            Welcomed { effective, clock, stun, revoked, leaderless, has_rules, again: true, ..previous },
+            WelcomeInfo {
+                effective,
+                clock,
+                stun,
+                revoked,
+                leaderless,
+                has_rules,
+                is_rejoin: true,
+                ..previous
+            },
         );
     }
 
@@ -103,7 +113,7 @@ impl Agent {
     ///
     /// Only a DYNAMIC cluster can change its effective network, and a well-behaved server never
     /// reports PUBLIC to a node that requires a PRIVATE cluster.
-    fn is_acceptable_network(&self, membership: &Welcomed, effective: EffectiveNetwork) -> bool {
+    fn is_acceptable_network(&self, membership: &WelcomeInfo, effective: EffectiveNetwork) -> bool {
         let violates_private_only = self.env.is_private_only() && effective == EffectiveNetwork::Public;
         let changes_fixed_network =
             membership.kind != ClusterNetwork::Dynamic && membership.effective != effective;
@@ -111,16 +121,15 @@ impl Agent {
     }
 
     /// Stops the node because the server has reported an unacceptable effective network.
-    fn reject_network_change(&mut self, now: Instant, membership: &Welcomed, effective: EffectiveNetwork) {
-        let detail =
-            format!("the server reported that a {} cluster is effectively {effective}", membership.kind);
+    fn reject_network_change(&mut self, now: Instant, membership: &WelcomeInfo, effective: EffectiveNetwork) {
+        let detail = format!("the server unexpectedly switched a {} cluster to {effective}", membership.kind);
         let refusal = Refusal::new(Code::ClusterTypeMismatch).detail(detail);
         self.control(now, |control, env| control.quit(env, refusal));
     }
 
-    /// Stores the membership, then starts whatever the cluster's effective network allows and stops
-    /// everything else.
-    pub(super) fn apply_membership(&mut self, now: Instant, mut membership: Welcomed) {
+    /// Stores the session parameters, then starts or stops each component according to the
+    /// cluster's effective network.
+    pub(super) fn apply_membership(&mut self, now: Instant, mut membership: WelcomeInfo) {
         // A dormant or suspended node sends no STUN requests. Save the credential for when it
         // wakes.
         self.power.stun = if self.env.is_resting { membership.stun.take() } else { None };
@@ -165,7 +174,7 @@ impl Agent {
     }
 
     /// Handles a change to the cluster's effective network, STUN servers or relays.
-    pub(super) fn cluster_changed(
+    pub(super) fn on_cluster_changed(
         &mut self,
         now: Instant,
         effective: EffectiveNetwork,
@@ -191,18 +200,19 @@ impl Agent {
             requests_to_resend = self.requests.detach(|_| true);
         }
 
-        let is_misplaced = match effective {
+        let needs_new_address = match effective {
             EffectiveNetwork::Public => membership.local.is_loopback(),
             EffectiveNetwork::Private => addr::is_public(membership.observed),
         };
-        self.control.set_misplaced(&mut self.env, now, is_misplaced);
+        self.control.set_needs_new_address(&mut self.env, now, needs_new_address);
 
         self.apply_membership(now, membership);
         for number in requests_to_resend {
             self.send_request(now, number);
         }
 
-        // If a seed has restarted, it has lost its allocations.
+        // A seed (server endpoint) loses its relay allocations when it restarts, so verify that
+        // they still exist.
         self.relays.renew();
         self.relays.probe_allocations(now, &mut self.env);
         self.replace_relays(now);
@@ -210,7 +220,7 @@ impl Agent {
 
     /// Handles a renewed certificate. The new STUN credential allows the node to keep refreshing
     /// its observed addresses.
-    pub(super) fn renewed(&mut self, now: Instant, renewal: Renewal) {
+    pub(super) fn on_renewed(&mut self, now: Instant, renewal: Renewal) {
         let Some(membership) = &mut self.membership else { return };
         membership.clock = membership.clock.synced(now, renewal.certificate.not_before_unix_s);
         membership.certificate = renewal.certificate;
@@ -242,7 +252,7 @@ impl Agent {
         }
 
         let has_lost_address = self.network.has_more_than(&network);
-        let has_gained_address = network.has_come_back(&self.network);
+        let has_gained_address = network.has_gained_address(&self.network);
         self.network = network;
 
         if has_gained_address {
@@ -266,7 +276,7 @@ impl Agent {
         self.nat.start(&mut self.env, &self.network, now);
 
         if has_gained_address {
-            self.control(now, |control, env| control.network_gained(env, now));
+            self.control(now, |control, env| control.on_network_available(env, now));
         }
     }
 
@@ -277,25 +287,25 @@ impl Agent {
     /// mapping, and requests a new introduction to each connected peer, all concurrently. The
     /// introductions are needed because a peer's NAT may drop all packets from the new address.
     /// Keys, paths and the application's connections are preserved.
-    pub(super) fn rerouted(&mut self, now: Instant, source: Option<IpAddr>) {
+    pub(super) fn on_route_changed(&mut self, now: Instant, source: Option<IpAddr>) {
         let has_moved = source.is_some() && self.source != source;
         self.source = source.or(self.source);
 
-        self.control(now, |control, env| control.rerouted(env, now, has_moved));
+        self.control(now, |control, env| control.on_route_changed(env, now, has_moved));
         self.nat.refresh(now);
         self.feed_paths(now, || path::Input::Revalidate);
 
         if has_moved {
             self.survey.reset(&mut self.env);
             for peer in self.peers_to_reintroduce() {
-                self.ask_anew(now, peer);
+                self.request_reintroduction(now, peer);
             }
         }
     }
 
     /// Handles a NAT rebinding, which gives the node a new external address.
-    pub(super) fn rebound(&mut self, now: Instant) {
-        self.follow_with_relays(now);
+    pub(super) fn on_nat_rebinding(&mut self, now: Instant) {
+        self.migrate_allocations(now);
         for peer in self.peers_to_reintroduce() {
             self.feed_path(now, peer, path::Input::Rebound);
         }
@@ -303,9 +313,10 @@ impl Agent {
 
     /// Returns the local addresses to advertise to peers.
     ///
-    /// A tunnel interface's private address is only included if the node is restricted to the
-    /// private network, or if the tunnel leads to the server. Any other tunnel might itself run
-    /// over the peer connection, and moving that connection into the tunnel would create a loop.
+    /// Private addresses on tunnel interfaces are normally excluded. The tunnel might itself run
+    /// over the peer connection, so moving that connection into the tunnel would create a loop.
+    /// There are two exceptions: when the node is restricted to the private network, and when the
+    /// tunnel leads to the server.
     pub(super) fn host_candidates(&self) -> Vec<SocketAddr> {
         let is_needed =
             |ip: IpAddr| self.network.reach().is_some_and(|reach| reach.private_only || reach.local == ip);
@@ -333,8 +344,8 @@ impl Agent {
         }
     }
 
-    /// Sends the server the member list as seen by this node's cluster layer add-on. The server
-    /// discards the report when the session ends.
+    /// Reports this node's view of the member list (from the cluster layer add-on) to the server.
+    /// The server discards the report when the session ends.
     pub(super) fn send_member_report(&mut self) {
         if self.server_accepts_new_types()
             && let Some(report) = &self.member_report
@@ -351,6 +362,6 @@ impl Agent {
 }
 
 /// Returns the servers to use for NAT discovery, or `None` if the node has no STUN credential.
-fn nat_servers(membership: &Welcomed, sites: &Sites) -> Option<nat::Servers> {
+fn nat_servers(membership: &WelcomeInfo, sites: &Sites) -> Option<nat::Servers> {
     membership.stun.is_some().then(|| nat::Servers { list: sites.endpoints.clone(), hint: membership.hint })
 }

@@ -1,4 +1,4 @@
-//! Tells the server which services this node offers to its peers, so the operator can see them.
+//! Reports this node's services to the server, where the operator can view them.
 
 use std::time::{Duration, Instant};
 

@@ -1,11 +1,12 @@
-//! Validates introductions and drives the path to each peer.
+//! Validates introductions (the server's instructions for reaching a peer) and manages the path to
+//! each peer.
 //!
 //! The agent keeps one [`PathAgent`] per peer. This module passes introductions, connectivity
 //! checks and timeouts to these state machines and acts on their outputs.
 //!
 //! Each introduction carries a *ticket*: the keys and candidates for one hole punching attempt.
-//! Without a ticket, nothing is sent to a peer. A ticket is accepted only once, and only if it
-//! comes with a certificate signed by the cluster key.
+//! Without a ticket, nothing is sent to a peer. Each ticket is single-use and must be accompanied
+//! by a peer certificate signed with the cluster key.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -23,7 +24,7 @@ use meetpoint_proto::{Capability, Certificate, Code, NodeId, NodeName, Revocatio
 use super::{Agent, Timer};
 use crate::api::{Base, CandidatePair, Event, Output, PathKind, Socket};
 use crate::path::{
-    self, Context, Input, Introduced, Output as PathOutput, PathAgent, Plan, Reason, TicketKeys,
+    self, Context, Input, Output as PathOutput, PathAgent, Plan, Reason, TicketKeys, TicketParams,
 };
 use crate::requests::Purpose;
 use crate::small::{SmallMap, SmallSet};
@@ -43,7 +44,7 @@ const MAX_REVOKED_PEERS: usize = 1_024;
 /// limits how many it grants.
 const MAX_REINTRODUCTIONS: usize = 32;
 /// The delay before retrying a request that failed because the peer's certificate was expired or
-/// not yet valid. It gives both nodes time to obtain new certificates.
+/// not yet valid. The delay gives both nodes time to obtain new certificates.
 const CERTIFICATE_RETRY_DELAY_MS: u64 = 1_000;
 
 /// A peer that this node has been introduced to.
@@ -52,12 +53,12 @@ pub(super) struct Peer {
     /// The name in the peer's certificate.
     pub(super) name: NodeName,
     pub(super) capabilities: Vec<Capability>,
-    /// Whether the peer has stayed online since its introduction. Once it has left, its name may
-    /// belong to another node.
+    /// Whether the peer has stayed online since its introduction. After a peer leaves, another node
+    /// may take its name.
     pub(super) is_present: bool,
     /// When the peer's latest certificate expires, as a Unix timestamp in seconds.
     member_until_unix_s: u64,
-    /// The time of the last introduction that this node did not request.
+    /// When the last introduction arrived that this node had not requested.
     pub(super) last_request: Option<Instant>,
     pub(super) permit: Permit,
     pub(super) path: PathAgent,
@@ -88,12 +89,12 @@ pub(super) struct Tickets {
 
 impl Tickets {
     /// Returns whether any ticket is active.
-    pub(super) fn are_running(&self) -> bool {
+    pub(super) fn has_active(&self) -> bool {
         !self.active.is_empty()
     }
 
     /// Returns whether a ticket for this peer is active.
-    pub(super) fn is_running_for(&self, peer: &NodeId) -> bool {
+    pub(super) fn has_active_for(&self, peer: &NodeId) -> bool {
         self.active.values().any(|other| other == peer)
     }
 
@@ -112,7 +113,8 @@ impl Tickets {
             return Err(Refusal::new(Code::TooManyIntroductions));
         }
         if !self.used.insert(ticket) {
-            return Err(Refusal::new(Code::NoPath).detail("this ticket has already been used"));
+            return Err(Refusal::new(Code::NoPath)
+                .detail("the ticket for this connection attempt has already been used"));
         }
 
         self.active.insert(ticket, *peer);
@@ -129,8 +131,8 @@ impl Tickets {
 
 impl Agent {
     /// Handles an introduction. If it is valid, hole punching starts. Otherwise, the error is
-    /// passed to the connect requests it was meant to answer.
-    pub(super) fn introduced(&mut self, now: Instant, introduction: Introduction) {
+    /// reported to the corresponding connect requests.
+    pub(super) fn on_introduction(&mut self, now: Instant, introduction: Introduction) {
         match self.accept_introduction(now, &introduction) {
             Ok(certificate) => self.start_ticket(now, introduction, &certificate),
             Err(refusal) => {
@@ -175,7 +177,7 @@ impl Agent {
         let bad_certificate =
             |detail: &dyn std::fmt::Display| Refusal::new(Code::BadCertificate).detail(detail);
         let Some(membership) = &self.membership else {
-            return Err(bad_certificate(&"this node is not a cluster member"));
+            return Err(bad_certificate(&"this node has not joined the cluster yet"));
         };
 
         let verified = Certificate::verify(text, &membership.cluster_key, membership.clock.unix_s(now));
@@ -188,7 +190,7 @@ impl Agent {
         })?;
 
         if certificate.cluster != self.env.config.cluster {
-            return Err(bad_certificate(&"the peer is a member of another cluster"));
+            return Err(bad_certificate(&"the peer belongs to a different cluster"));
         }
         if certificate.node == self.id {
             return Err(Refusal::new(Code::SelfConnect));
@@ -210,14 +212,14 @@ impl Agent {
         let permit = self.permit_after(&introduction);
         let ticket = introduction.ticket;
 
-        for number in self.requests.strays(&introduction.requests, certificate) {
+        for number in self.requests.mismatched(&introduction.requests, certificate) {
             let refusal = Refusal::new(Code::BadCertificate)
-                .detail("the server introduced a node other than the one requested");
+                .detail("the peer's identity does not match the requested node");
             self.fail_request(now, number, refusal);
         }
         let since = self.requests.answer(&introduction.requests, ticket, certificate).unwrap_or(now);
 
-        let introduced = Introduced {
+        let introduced = TicketParams {
             keys: TicketKeys {
                 ticket,
                 send: Key::of_ticket(&introduction.send_key),
@@ -231,7 +233,7 @@ impl Agent {
             expires_in: Duration::from_millis(introduction.expires_in_ms.into()),
             is_active: introduction.active,
             is_probe: introduction.probe,
-            is_asked: !introduction.requests.is_empty(),
+            is_requested: !introduction.requests.is_empty(),
             since,
         };
 
@@ -253,7 +255,7 @@ impl Agent {
         peer.is_present = true;
         peer.capabilities.clone_from(&certificate.capabilities);
         peer.member_until_unix_s = peer.member_until_unix_s.max(certificate.not_after_unix_s);
-        if !introduced.is_asked {
+        if !introduced.is_requested {
             peer.last_request = Some(now);
         }
 
@@ -263,7 +265,7 @@ impl Agent {
 
     /// Adds candidates that arrive while a ticket is active. Only relayed addresses can arrive
     /// after the introduction, so other kinds are ignored.
-    pub(super) fn more_candidates(&mut self, now: Instant, ticket: TicketId, candidates: &[Candidate]) {
+    pub(super) fn on_late_candidates(&mut self, now: Instant, ticket: TicketId, candidates: &[Candidate]) {
         let Some(&peer) = self.tickets.active.get(&ticket) else { return };
 
         let remotes: Vec<SocketAddr> = candidates
@@ -276,9 +278,9 @@ impl Agent {
         self.feed_path(now, peer, Input::Relayed { ticket, remotes: &remotes });
     }
 
-    /// Routes an incoming check to the path of the peer that sent it. Checks that cannot be
+    /// Routes an incoming connectivity check to the sending peer's path. Checks that cannot be
     /// authenticated are dropped.
-    pub(super) fn check(&mut self, now: Instant, pair: CandidatePair, check: &Datagram<'_>) {
+    pub(super) fn handle_check(&mut self, now: Instant, pair: CandidatePair, check: &Datagram<'_>) {
         let may_respond = matches!(pair.base, Base::Carrier(_)) || self.network.may_answer(pair.remote);
 
         if may_respond && let Some((peer, ticket)) = self.authenticate_check(check) {
@@ -304,7 +306,7 @@ impl Agent {
     ) {
         match self.budget.sent.get(&response.id()) {
             Some(sent) if self.peers.contains_key(&sent.peer) => {
-                self.feed_path(now, sent.peer, Input::CheckResponse { pair, answer: response });
+                self.feed_path(now, sent.peer, Input::CheckResponse { pair, response });
             }
             _ => self.env.counters.unsolicited += 1,
         }
@@ -362,7 +364,7 @@ impl Agent {
         let deadline = self.peers.get(&peer).and_then(|peer| peer.path.poll_timeout());
         self.timers.set(Timer::Path(peer), deadline);
 
-        if self.peers.get(&peer).is_some_and(|peer| peer.path.is_over()) {
+        if self.peers.get(&peer).is_some_and(|peer| peer.path.is_finished()) {
             self.peers.remove(&peer);
             for number in self.requests.of_roaming(peer) {
                 self.drop_request(number);
@@ -375,7 +377,7 @@ impl Agent {
         match output {
             PathOutput::Transmit { pair, payload, ttl } => self.transmit_on_pair(now, pair, payload, ttl),
             PathOutput::Permit { allocation, remotes } => {
-                self.relays.of(allocation).permit(now, &mut self.env, allocation, &remotes);
+                self.relays.for_allocation(allocation).permit(now, &mut self.env, allocation, &remotes);
             }
             PathOutput::Bind(pair) => {
                 for relays in self.relays.all_mut() {
@@ -384,7 +386,7 @@ impl Agent {
             }
             PathOutput::OpenSockets { first, count, ipv6 } => self.open_sockets(first, count, ipv6),
             PathOutput::Path(path) => self.env.push(Output::Path { peer, path }),
-            PathOutput::Hear(pair) => self.env.push(Output::Hear { peer, pair }),
+            PathOutput::AcceptFrom(pair) => self.env.push(Output::Hear { peer, pair }),
             PathOutput::Lost { is_held } => {
                 // The most likely cause is a NAT restart, so refresh the node's server-observed
                 // address before requesting a new introduction.
@@ -395,20 +397,20 @@ impl Agent {
                 }
             }
             PathOutput::Reached => self.finish_requests(now, peer),
-            PathOutput::KeptAlive => {
+            PathOutput::MappingRefreshed => {
                 let interval = self.env.keepalive.interval();
-                self.nat.look_before_next_check(now, interval);
+                self.nat.refresh_before_next_check(now, interval);
             }
             PathOutput::Observe { since } => {
                 match since {
-                    Some(since) => self.nat.suspect_unseen(now, since),
+                    Some(since) => self.nat.refresh_if_older_than(now, since),
                     None => self.nat.suspect(now),
                 }
-                self.path_in_doubt(now, peer);
+                self.on_path_suspect(now, peer);
             }
-            PathOutput::Allocate => self.want_relay(now),
+            PathOutput::Allocate => self.ensure_relay(now),
             PathOutput::StreamDemand => self.replace_relays(now),
-            PathOutput::RelayDemand => self.want_chosen_relays(now, peer),
+            PathOutput::RelayDemand => self.ensure_chosen_relays(now, peer),
             PathOutput::Relayed { relays, failed } => {
                 if self.server_chooses_relays() {
                     self.env.send(ClientMessage::Relayed { peer, relays, failed });
@@ -419,18 +421,18 @@ impl Agent {
                     self.env.send(ClientMessage::BlackHole { peer, drops });
                 }
             }
-            PathOutput::Introduce(Reason::Roam) => self.ask_anew(now, peer),
+            PathOutput::Introduce(Reason::Roam) => self.request_reintroduction(now, peer),
             PathOutput::Introduce(Reason::Upgrade) => self.upgrade(now, peer),
             PathOutput::Unsolicited { ticket, from } => {
-                // The path only knows what was sent for this ticket. An earlier packet to the same
-                // address could have opened the NAT, in which case the check was not really
-                // unsolicited.
+                // The path only knows about packets sent for this ticket. An earlier packet to the
+                // same address could have created a NAT mapping, in which case the check was not
+                // really unsolicited.
                 if !self.env.may_have_sent(now, from) {
                     self.env.send(ClientMessage::Unsolicited { ticket });
                 }
             }
             PathOutput::Outcome { ticket, outcome, rtt } => self.report_outcome(ticket, outcome, rtt),
-            PathOutput::Over { ticket, plan } => self.on_ticket_ended(now, ticket, plan),
+            PathOutput::TicketEnded { ticket, plan } => self.on_ticket_ended(now, ticket, plan),
             PathOutput::PortsUsed => self.nat.start(&mut self.env, &self.network, now),
             PathOutput::Unused => self.release(now, peer),
         }
@@ -462,7 +464,9 @@ impl Agent {
             Base::Extra(number) => {
                 self.env.transmit(now, Socket::Extra(number), pair.remote, payload, ttl);
             }
-            Base::Relay(id) => self.relays.of(id).send(now, &mut self.env, id, pair.remote, &payload),
+            Base::Relay(id) => {
+                self.relays.for_allocation(id).send(now, &mut self.env, id, pair.remote, &payload)
+            }
             Base::Carrier(carrier) => {
                 self.env.transmit(now, Socket::Carrier(carrier), pair.remote, payload, ttl);
             }
@@ -495,7 +499,7 @@ impl Agent {
     }
 
     /// Handles the driver's report that it has opened `count` of the requested sockets.
-    pub(super) fn sockets_opened(&mut self, now: Instant, first: u16, count: u16) {
+    pub(super) fn on_sockets_opened(&mut self, now: Instant, first: u16, count: u16) {
         if let Some((peer, ticket)) = self.budget.sockets.guessing() {
             self.feed_path(now, peer, Input::SocketsOpened { ticket, first, count });
         }
@@ -506,7 +510,7 @@ impl Agent {
         self.timers.set(Timer::Sockets, self.budget.sockets.poll_timeout());
     }
 
-    /// Closes the extra sockets that no path uses, unless port guessing still needs them.
+    /// Closes unused extra sockets once port guessing no longer needs them.
     pub(super) fn close_sockets(&mut self, now: Instant) {
         if !self.budget.sockets.may_close(now) {
             return;
@@ -543,7 +547,7 @@ impl Agent {
     }
 
     /// Handles the revocation of a peer's membership by canceling its tickets and closing its path.
-    pub(super) fn peer_revoked(&mut self, now: Instant, text: &RevocationText) {
+    pub(super) fn on_peer_revoked(&mut self, now: Instant, text: &RevocationText) {
         let Some(membership) = &self.membership else { return };
 
         let revocation = Revocation::verify(text, &self.env.config.cluster, &membership.cluster_key)

@@ -2,8 +2,8 @@
 //!
 //! The goal is to wake the device's radio less often. An idle node batches its periodic traffic. A
 //! *dormant* node stays connected to the server but stops using UDP, and a *suspended* node
-//! disconnects altogether. In both states, the agent withholds the list of STUN servers from the
-//! state machines, leaving them nowhere to send UDP traffic.
+//! disconnects altogether. In both states, the agent stops UDP traffic by giving the state machines
+//! no STUN servers to contact.
 //!
 //! A node always starts a session awake, because the server needs STUN to classify it. When a node
 //! wakes up, it refreshes its NAT mapping before notifying the server, so peers are not given an
@@ -94,7 +94,7 @@ impl Agent {
         let has_work = !self.peers.is_empty() || !self.requests.is_empty() || !self.repairs.is_empty();
         if has_work && self.is_dormant() {
             self.wake(now);
-            self.want_relay(now);
+            self.ensure_relay(now);
         }
         if self.power.waking_until.is_some_and(|until| until <= now || self.has_fresh_candidates()) {
             self.power.waking_until = None;
@@ -153,7 +153,7 @@ impl Agent {
         self.end_relays(now);
         // The relays find out anew whether the node needs an allocation in advance.
         self.relays.probe(now, &mut self.env);
-        self.mapping_found(now, Mapping::None);
+        self.on_mapping_discovered(now, Mapping::None);
     }
 
     fn wake(&mut self, now: Instant) {
@@ -187,7 +187,7 @@ impl Agent {
             if was_held {
                 self.schedule_repair(now, id);
             } else if was_open {
-                self.ask_anew(now, id);
+                self.request_reintroduction(now, id);
             }
         }
     }

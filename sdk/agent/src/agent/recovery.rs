@@ -1,4 +1,5 @@
-//! Restores paths after an outage and looks for better paths when the node gains an IP address.
+//! Restores paths to peers after an outage, and looks for better paths when the node gets a new IP
+//! address.
 
 use std::time::{Duration, Instant};
 
@@ -23,8 +24,8 @@ impl Agent {
             && self.stranded.insert(peer)
             && !self.repairs.contains_key(&peer)
         {
-            self.ask_anew(now, peer);
-            self.want_relay(now);
+            self.request_reintroduction(now, peer);
+            self.ensure_relay(now);
         }
     }
 
@@ -47,13 +48,13 @@ impl Agent {
     pub(super) fn repeat_requests_for(&mut self, now: Instant, id: NodeId) {
         let Some(peer) = self.peers.get(&id) else { return };
         // A request for a path that is still open is complete as soon as its ticket arrives.
-        let was_renewing_path = peer.path.is_open() && self.tickets.is_running_for(&id);
+        let was_renewing_path = peer.path.is_open() && self.tickets.has_active_for(&id);
 
         for number in self.requests.detach(|request| request.means(&id, &peer.name)) {
             self.send_request(now, number);
         }
         if was_renewing_path {
-            self.ask_anew(now, id);
+            self.request_reintroduction(now, id);
         }
     }
 
@@ -68,7 +69,7 @@ impl Agent {
     pub(super) fn review_paths(&mut self, now: Instant) {
         for id in self.peers_to_reintroduce() {
             if self.peers.get(&id).is_some_and(|peer| peer.is_direct()) {
-                self.ask_anew(now, id);
+                self.request_reintroduction(now, id);
             }
         }
     }

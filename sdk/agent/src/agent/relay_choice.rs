@@ -49,7 +49,7 @@ impl Agent {
             return;
         }
         let is_sequential = self.nat.is_sequential();
-        if self.budget.sockets.guessing().is_some() || (is_sequential && self.tickets.are_running()) {
+        if self.budget.sockets.guessing().is_some() || (is_sequential && self.tickets.has_active()) {
             return;
         }
         let has_socket = self.network.has_uplink(false) || self.network.has_uplink(true);

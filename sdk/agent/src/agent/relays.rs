@@ -1,8 +1,8 @@
 //! Connects the node's relay allocations to the rest of the agent.
 //!
-//! This module computes how much the paths and requests depend on each relay, passes that demand to
-//! the relay state machine in `crate::relay`, and applies the resulting events to the paths. It
-//! also dispatches the connectivity checks that arrive through an allocation.
+//! This module determines which relays are needed by the node's paths and pending connect requests,
+//! passes that information to the state machine in `crate::relay`, and applies the resulting events
+//! to the paths. It also dispatches the connectivity checks that arrive through an allocation.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -12,7 +12,7 @@ use meetpoint_proto::{Mapping, NodeId};
 use super::{Agent, Peer};
 use crate::api::{CandidatePair, Output, Socket, StreamId};
 use crate::path::{self, PathAgent};
-use crate::relay::{self, Demand, News, RelaySet, Relays, Use};
+use crate::relay::{self, Demand, RelayEvent, RelaySet, Relays, Use};
 use crate::requests::Purpose;
 use crate::small::SmallMap;
 use crate::stun::{Class, Datagram, Method};
@@ -23,7 +23,7 @@ impl Agent {
         let mut cx = relay::Context {
             env: &mut self.env,
             network: &self.network,
-            challenged: &|server| self.nat.challenged(server),
+            cached_credential: &|server| self.nat.cached_credential(server),
         };
 
         action(&mut self.relays, &mut cx);
@@ -32,40 +32,40 @@ impl Agent {
 
     /// Processes all pending allocation events.
     fn drain_relays(&mut self, now: Instant) {
-        while let Some(news) = self.relays.poll_news() {
-            match news {
-                News::Granted(id) => {
+        while let Some(event) = self.relays.poll_event() {
+            match event {
+                RelayEvent::Granted(id) => {
                     self.send_candidates();
                     self.feed_paths(now, || path::Input::Allocated(id));
                     self.replace_relays(now);
                 }
-                News::Restored => self.resend_repair_requests(now),
-                News::Moved(id) => self.feed_paths(now, || path::Input::AllocationMoved(id)),
-                News::Lost(id) => self.feed_paths(now, || path::Input::AllocationLost(id)),
-                News::Channel { pair, channel } => {
+                RelayEvent::Restored => self.resend_repair_requests(now),
+                RelayEvent::Moved(id) => self.feed_paths(now, || path::Input::AllocationMoved(id)),
+                RelayEvent::Lost(id) => self.feed_paths(now, || path::Input::AllocationLost(id)),
+                RelayEvent::Channel { pair, channel } => {
                     self.env.push(Output::Channel { pair, channel });
-                    self.feed_paths(now, || path::Input::Channel { pair, is_there: channel.is_some() });
+                    self.feed_paths(now, || path::Input::Channel { pair, is_bound: channel.is_some() });
                 }
-                News::Unreachable => {
-                    if self.relays.home.server().is_some_and(|relay| self.sites.give_up(relay)) {
+                RelayEvent::Unreachable => {
+                    if self.relays.home.server().is_some_and(|relay| self.sites.mark_unreachable(relay)) {
                         self.choose_relay();
-                        self.want_home_relay(now);
+                        self.ensure_home_relay(now);
                     }
                 }
-                News::Refused => self.try_next_relay(now),
-                News::Candidates => self.send_candidates(),
-                News::Leave { id, all: false } => {
+                RelayEvent::Refused => self.try_next_relay(now),
+                RelayEvent::Candidates => self.send_candidates(),
+                RelayEvent::Leave { id, all: false } => {
                     let peers = self.peers_with_path(|path| path.depends_on(id));
                     for peer in peers {
-                        self.ask_anew(now, peer);
+                        self.request_reintroduction(now, peer);
                     }
                 }
-                News::Leave { id, all: true } => {
+                RelayEvent::Leave { id, all: true } => {
                     // Collect the peers first, while their paths still use the allocation.
                     let peers = self.peers_with_path(|path| path.uses(id));
                     self.feed_paths(now, || path::Input::AllocationLost(id));
                     for peer in peers {
-                        self.ask_anew(now, peer);
+                        self.request_reintroduction(now, peer);
                     }
                 }
             }
@@ -74,22 +74,22 @@ impl Agent {
 
     /// Switches to the next relay after the home (default) relay rejects an allocation.
     ///
-    /// The node cannot rely on the server to mark the relay as closed. The server does so only
-    /// after a delay, and only if the relay is full for all nodes.
+    /// The node cannot rely on the server to mark the relay as closed. The server does so after a
+    /// delay, and not at all if the relay still has room for other nodes.
     fn try_next_relay(&mut self, now: Instant) {
         let Some(key) = self.relays.home.key() else { return };
         if self.sites.handle_relay_full(now, key, &self.relay_list.closed) {
             self.choose_relay();
-            self.want_home_relay(now);
+            self.ensure_home_relay(now);
         }
     }
 
     /// Requests an allocation at a relay that has just become the home relay.
-    fn want_home_relay(&mut self, now: Instant) {
+    fn ensure_home_relay(&mut self, now: Instant) {
         if self.is_idle() {
-            self.with_relays(now, |relays, cx| relays.home.want(now, cx));
+            self.with_relays(now, |relays, cx| relays.home.ensure_allocation(now, cx));
         } else {
-            self.want_relay(now);
+            self.ensure_relay(now);
         }
     }
 
@@ -163,37 +163,36 @@ impl Agent {
     }
 
     /// Ensures that there is a working allocation, because a path may have to be relayed.
-    pub(super) fn want_relay(&mut self, now: Instant) {
-        self.relays.home.need();
+    pub(super) fn ensure_relay(&mut self, now: Instant) {
+        self.relays.home.mark_needed();
         self.with_relays(now, |relays, cx| {
             for relay in relays.all_mut() {
                 relay.verify(now, cx.env);
             }
-            relays.home.want(now, cx);
+            relays.home.ensure_allocation(now, cx);
         });
     }
 
     /// Prepares the relay fallback for a path that may have failed.
     ///
-    /// If the path is idle, the node only sets a deadline for the STUN request it is already
-    /// sending.
-    pub(super) fn path_in_doubt(&mut self, now: Instant, peer: NodeId) {
+    /// If the path is idle, the node just sets a deadline for the pending STUN request.
+    pub(super) fn on_path_suspect(&mut self, now: Instant, peer: NodeId) {
         if self.peers.get(&peer).is_some_and(|peer| peer.path.is_busy(now)) {
-            self.want_relay(now);
+            self.ensure_relay(now);
             self.control.probe(&mut self.env, now);
-        } else if self.nat.is_asking(now) {
+        } else if self.nat.has_pending_request(now) {
             self.relays.home.suspect_udp(now);
         }
     }
 
     /// Requests allocations at the relays chosen for a peer.
-    pub(super) fn want_chosen_relays(&mut self, now: Instant, peer: NodeId) {
+    pub(super) fn ensure_chosen_relays(&mut self, now: Instant, peer: NodeId) {
         let chosen = self.peers.get(&peer).into_iter().flat_map(|peer| peer.path.chosen_relays());
         let servers =
             chosen.filter_map(|key| self.sites.relays.iter().find(|relay| relay.key() == Some(*key)));
 
         for server in servers.cloned().collect::<Vec<relay::Server>>() {
-            self.with_relays(now, |relays, cx| relays.want(now, cx, &server));
+            self.with_relays(now, |relays, cx| relays.ensure_allocation(now, cx, &server));
 
             // If the relay is down, a control connection to the same host may be dead too.
             if self.is_at_control_address(&server) && self.lacks_pair_through(peer, &server) {
@@ -232,17 +231,17 @@ impl Agent {
 
     /// Handles a UDP response from a STUN server. It is ignored while the home relay's own STUN
     /// server is unresponsive.
-    pub(super) fn udp_works(&mut self, now: Instant) {
+    pub(super) fn on_udp_response(&mut self, now: Instant) {
         let stun_servers = self.relays.home.server().into_iter().flat_map(|relay| &relay.stun);
         // `Some(false)` means that at least one server was queried and none has responded.
-        let any_responds = stun_servers.filter_map(|server| self.nat.answers(server.primary)).max();
+        let any_responds = stun_servers.filter_map(|server| self.nat.is_responsive(server.primary)).max();
         if any_responds == Some(false) {
             return;
         }
 
         let is_needed = self.needs_relay();
         let was_blocked = self.relays.is_udp_blocked();
-        self.with_relays(now, |relays, cx| relays.udp_works(now, cx, is_needed));
+        self.with_relays(now, |relays, cx| relays.on_udp_response(now, cx, is_needed));
 
         if was_blocked && is_needed {
             self.replace_relays(now);
@@ -250,15 +249,15 @@ impl Agent {
     }
 
     /// Passes the result of NAT discovery to the home relay.
-    pub(super) fn mapping_found(&mut self, now: Instant, mapping: Mapping) {
-        self.with_relays(now, |relays, cx| relays.home.mapping_found(now, cx, mapping));
+    pub(super) fn on_mapping_discovered(&mut self, now: Instant, mapping: Mapping) {
+        self.with_relays(now, |relays, cx| relays.home.on_mapping_discovered(now, cx, mapping));
     }
 
     /// Handles a new NAT mapping. The allocations move to it if any path is relayed, or if the node
     /// is likely to need them.
-    pub(super) fn follow_with_relays(&mut self, now: Instant) {
+    pub(super) fn migrate_allocations(&mut self, now: Instant) {
         let is_relayed = self.peers.values().any(|peer| peer.path.is_relayed());
-        self.for_each_relay(now, &|relays, cx, _| relays.follow(now, cx, is_relayed));
+        self.for_each_relay(now, &|relays, cx, _| relays.migrate(now, cx, is_relayed));
     }
 
     /// Releases all allocations.
@@ -268,7 +267,7 @@ impl Agent {
     }
 
     /// Handles a stream to a relay that has opened (`is_open`), failed to open, or closed.
-    pub(super) fn stream_changed(&mut self, now: Instant, stream: StreamId, is_open: bool) {
+    pub(super) fn on_stream_changed(&mut self, now: Instant, stream: StreamId, is_open: bool) {
         self.survey.stream_changed(now, &mut self.env, stream, is_open);
         self.for_each_relay(now, &|relays, cx, _| {
             if is_open {
@@ -280,13 +279,18 @@ impl Agent {
     }
 
     /// Handles a TURN response or indication from a relay.
-    pub(super) fn turn_message(&mut self, now: Instant, from: (Socket, SocketAddr), datagram: &Datagram<'_>) {
+    pub(super) fn on_turn_message(
+        &mut self,
+        now: Instant,
+        from: (Socket, SocketAddr),
+        datagram: &Datagram<'_>,
+    ) {
         let (socket, source) = from;
         let relayed = self.relays.at(socket, source).handle(now, &mut self.env, from, datagram);
         self.drain_relays(now);
 
         if let Some((pair, data)) = relayed {
-            self.relayed(now, pair, data);
+            self.on_relayed_data(now, pair, data);
         }
     }
 
@@ -294,7 +298,7 @@ impl Agent {
     ///
     /// Application data only ends up here if it arrives before its channel is bound. It is dropped,
     /// which is equivalent to ordinary packet loss.
-    pub(super) fn relayed(&mut self, now: Instant, pair: CandidatePair, data: &[u8]) {
+    pub(super) fn on_relayed_data(&mut self, now: Instant, pair: CandidatePair, data: &[u8]) {
         let datagram = Datagram::parse(data).filter(|datagram| datagram.method() == Some(Method::Binding));
         let Some(datagram) = datagram else {
             self.env.counters.malformed += 1;
@@ -302,7 +306,7 @@ impl Agent {
         };
 
         match datagram.class() {
-            Class::Request => self.check(now, pair, &datagram),
+            Class::Request => self.handle_check(now, pair, &datagram),
             Class::Success | Class::Error => self.handle_check_response(now, pair, &datagram),
             Class::Indication => {}
         }

@@ -2,9 +2,10 @@
 //!
 //! [`meetpoint_proto::meet`] describes the protocol and its trust model. This module implements the
 //! *guest* role: the node asking to be introduced. The guest connects to a few peers that may act
-//! as introducers and sends them its connect requests. Each of the two nodes being introduced signs
-//! one half of a ticket (the keys and candidates for hole punching). Once both halves are
-//! available, the ticket is handled like one issued by the server.
+//! as introducers and sends them its connect requests. Hole punching requires a *ticket*: a set of
+//! keys and candidate addresses that the server normally issues. Here, each of the two nodes
+//! contributes and signs its own part of the ticket. Once a node has both parts, it proceeds as if
+//! the server had issued the ticket.
 //!
 //! This module is inactive while the control connection is open.
 

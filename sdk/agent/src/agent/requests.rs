@@ -1,5 +1,5 @@
-//! Routes connect requests to the server or to peers acting as introducers, and reports their
-//! outcome.
+//! Sends connect requests and reports their outcome. Requests go to the server or, while it is
+//! offline, to peers that can make the introduction instead.
 //!
 //! Requests come from the application, or from the agent itself when it repairs or upgrades a path.
 
@@ -40,7 +40,7 @@ impl Agent {
             let number = self.requests.open(now, Purpose::Application(request), peer, wait);
             self.send_request(now, number);
             self.control.skip_optional_wait(now);
-            self.want_relay(now);
+            self.ensure_relay(now);
         }
     }
 
@@ -108,7 +108,7 @@ impl Agent {
             Purpose::Repair(peer) => self.schedule_repair(now, peer),
             // The path may still work. If it is lost, a repair follows.
             Purpose::Roam(_) => {}
-            Purpose::Upgrade(peer) => self.feed_path(now, peer, path::Input::NotIntroduced),
+            Purpose::Upgrade(peer) => self.feed_path(now, peer, path::Input::IntroductionFailed),
         }
     }
 
@@ -162,13 +162,13 @@ impl Agent {
         }
         let number = self.requests.open(now, Purpose::Repair(peer), peer.to_string(), true);
         self.send_request(now, number);
-        self.want_relay(now);
+        self.ensure_relay(now);
     }
 
     /// Asks for an introduction to a peer that is only relayed.
     pub(super) fn upgrade(&mut self, now: Instant, peer: NodeId) {
         if !self.control.is_member() || self.requests.is_full() {
-            self.feed_path(now, peer, path::Input::NotIntroduced);
+            self.feed_path(now, peer, path::Input::IntroductionFailed);
         } else if self.requests.of_agent(peer).is_empty() {
             let number = self.requests.open(now, Purpose::Upgrade(peer), peer.to_string(), false);
             self.send_request(now, number);
@@ -176,11 +176,11 @@ impl Agent {
     }
 
     /// Asks for an introduction, unless one is asked for already.
-    pub(super) fn ask_anew(&mut self, now: Instant, peer: NodeId) {
+    pub(super) fn request_reintroduction(&mut self, now: Instant, peer: NodeId) {
         // An upgrade is not urgent, so it would keep waiting on a control connection that has stalled.
         if let Some(number) = self.requests.unanswered_upgrade(peer) {
             self.drop_request(number);
-            self.feed_path(now, peer, path::Input::NotIntroduced);
+            self.feed_path(now, peer, path::Input::IntroductionFailed);
         }
 
         if self.requests.is_full() || !self.requests.of_agent(peer).is_empty() {

@@ -1,11 +1,12 @@
-//! Orders the STUN servers and relays advertised by the server and selects the relay to use.
+//! Ranks the advertised STUN servers and relays, and selects which relay to use.
 //!
-//! Only a STUN server at a public address can reveal the node's public address, so those are tried
-//! first, starting with the one at the control connection's address.
+//! Only a STUN server at a public address can reveal the node's public address, so public servers
+//! are tried first, starting with the one on the same IP address as the control connection.
 //!
 //! If the node joined via a private address, that address is kept as a last resort. The public
-//! addresses may all be unreachable: a remote seed may be down, and a node on the server's LAN
-//! cannot reach the server's public address unless the router supports hairpinning.
+//! addresses may all be unreachable: a remote seed (a server endpoint on another machine) may be
+//! down, and a node on the server's LAN cannot reach the server's public address unless the router
+//! supports hairpinning.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -14,7 +15,7 @@ use meetpoint_proto::addr;
 use meetpoint_proto::wire::{MAX_OTHER_SITES, StunAccess, StunServer};
 
 use crate::api::UNKNOWN_SERVER_IP;
-use crate::control::Welcomed;
+use crate::control::WelcomeInfo;
 use crate::network::Network;
 use crate::small;
 use crate::{nat, relay};
@@ -35,8 +36,8 @@ pub(super) struct Sites {
     pub(super) relays: Vec<relay::Server>,
     /// The addresses of each relay that could not be reached in the current round of attempts.
     unreachable: Vec<Vec<IpAddr>>,
-    /// The relays the node left because they were full, each with its identifying IP address and
-    /// the time of the rejection.
+    /// The identifying IP address and rejection time of each relay that the node left because it
+    /// was full.
     refusals: Vec<(IpAddr, Instant)>,
 }
 
@@ -51,7 +52,7 @@ pub(super) struct RelayList {
 
 impl Sites {
     /// Collects the advertised sites and sorts them by preference.
-    pub(super) fn new(membership: &Welcomed, network: &Network, list: &RelayList) -> Self {
+    pub(super) fn new(membership: &WelcomeInfo, network: &Network, list: &RelayList) -> Self {
         let Some(mut first) = membership.stun.clone() else { return Self::default() };
         let control_ip = membership.server;
         let round_trip = membership.round_trip;
@@ -124,9 +125,9 @@ impl Sites {
     /// Selects the relay to use.
     ///
     /// The relay should be reachable by peers on the internet. Ideally, it is on the same machine
-    /// as `observer`, the STUN server that observes the node, because the STUN keepalives then also
-    /// keep the NAT mapping to the relay open. If that relay is closed or has rejected the node,
-    /// the one with the lowest round-trip time is used instead.
+    /// as `observer`, the STUN server that reports the node's mapping, because the STUN keepalives
+    /// then also keep the NAT mapping to the relay open. If that relay is not accepting clients or
+    /// has rejected the node, the one with the lowest round-trip time is used instead.
     pub(super) fn relay(
         &self,
         observer: Option<SocketAddr>,
@@ -165,7 +166,7 @@ impl Sites {
     /// Marks a relay as unreachable and returns whether there is another one to try.
     ///
     /// Once every relay has failed, the marks are cleared and a new round begins.
-    pub(super) fn give_up(&mut self, relay: &relay::Server) -> bool {
+    pub(super) fn mark_unreachable(&mut self, relay: &relay::Server) -> bool {
         self.unreachable.push(relay.access.relay.clone());
 
         let has_other = self.relays.iter().any(|relay| !self.is_unreachable(relay));
@@ -206,7 +207,8 @@ impl Sites {
         keys.next().is_some_and(|first| keys.any(|key| key != first))
     }
 
-    /// Returns the alternate addresses of the STUN servers, which are only used to send dial-backs.
+    /// Returns the alternate addresses of the STUN servers, which are reserved for dial-backs
+    /// (inbound reachability tests).
     pub(super) fn alternates(&self) -> Vec<IpAddr> {
         self.endpoints.iter().filter_map(|endpoint| endpoint.server.alternate).collect()
     }
@@ -217,7 +219,7 @@ impl Sites {
 fn replica_relay(
     server: &StunAccess,
     credential: &StunAccess,
-    membership: &Welcomed,
+    membership: &WelcomeInfo,
     network: &Network,
 ) -> Option<relay::Server> {
     let stun = usable_stun_servers(server, UNKNOWN_SERVER_IP);
@@ -238,8 +240,8 @@ fn replica_relay(
 
 /// Returns a copy of `access` that uses the private address of the control connection.
 ///
-/// Returns `None` unless the server advertises a public address and the node connected via a
-/// private one.
+/// This applies when the server advertises a public address but the node connected via a private
+/// one. Otherwise, returns `None`.
 fn at_private_address(access: &StunAccess, control_ip: IpAddr) -> Option<StunAccess> {
     if addr::is_public(control_ip) || control_ip == UNKNOWN_SERVER_IP {
         return None;

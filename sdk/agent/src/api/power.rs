@@ -1,4 +1,4 @@
-//! Inputs through which the application reports network and power changes on its device.
+//! Network and power state changes that the application reports to the agent.
 
 /// An input about the device's network or battery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! The node's side of the join handshake.
 //!
-//! The node sends `hello`, receives `challenge`, and responds with `proof`, which contains its
-//! signatures over the transcript. The server then sends `welcome`, and the node verifies the
-//! signature and the membership certificate in it.
+//! The node sends `hello`, receives `challenge`, and responds with `proof`, which contains the
+//! node's signatures over the handshake transcript. The server replies with `welcome`, which
+//! contains its own signature and the node's membership certificate. The node verifies both.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use meetpoint_proto::{
     Certificate, ClusterNetwork, ClusterSecret, Code, EffectiveNetwork, NodeId, Nonce, PublicKey,
 };
 
-use super::{IDLE_TIMEOUT_RANGE, Welcomed, passes};
+use super::{IDLE_TIMEOUT_RANGE, WelcomeInfo, passes};
 use crate::env::{Env, ServerClock};
 
 /// The cap applied to a certificate's lifetime when computing timers. Adding an unbounded duration
@@ -34,18 +34,18 @@ pub(super) struct Handshake {
     /// application may replace its secrets during the handshake.
     secrets: Vec<ClusterSecret>,
     started_at: Instant,
-    challenge: Option<Challenged>,
+    challenge: Option<ChallengeState>,
 }
 
 /// The state kept between receiving `challenge` and receiving `welcome`.
 #[derive(Debug)]
-struct Challenged {
+struct ChallengeState {
     /// The round-trip time to the server, including its processing time.
     round_trip: Duration,
     transcript: Transcript,
     cluster_key: PublicKey,
-    /// The key used to sign `welcome` if the server is foreign, meaning it does not hold the
-    /// cluster key. This is `None` for the home server.
+    /// The key used to sign `welcome` on a *foreign server* (one that does not hold the cluster
+    /// key). This is `None` for the home server, which signs with the cluster key.
     server_key: Option<PublicKey>,
     revision: u16,
 }
@@ -80,7 +80,7 @@ impl Handshake {
             return Err(Refusal::new(Code::OutOfOrder));
         }
         if pinned_key.is_some_and(|pinned_key| pinned_key != cluster_key) {
-            let detail = "the server presented a different cluster key than before";
+            let detail = "the server's cluster key does not match the pinned key";
             return Err(Refusal::new(Code::BadSignature).detail(detail));
         }
         if env.pass.is_some() && revision < TAKES_PERMITS {
@@ -91,8 +91,7 @@ impl Handshake {
         let round_trip = now.saturating_duration_since(self.started_at);
         let proof = if server_key.is_some() {
             if pinned_key.is_none() || self.hello.certificate.is_none() {
-                let detail =
-                    "the server is not the cluster's home server, and the node has no membership certificate";
+                let detail = "this node has no membership certificate; join the cluster's home server first";
                 return Err(Refusal::new(Code::BadSignature).detail(detail));
             }
 
@@ -104,7 +103,7 @@ impl Handshake {
             self.build_proof(env, &transcript)
         };
 
-        self.challenge = Some(Challenged { round_trip, transcript, cluster_key, server_key, revision });
+        self.challenge = Some(ChallengeState { round_trip, transcript, cluster_key, server_key, revision });
         env.send(ClientMessage::Proof(proof));
         Ok(())
     }
@@ -132,15 +131,16 @@ impl Handshake {
         env: &Env,
         now: Instant,
         welcome: Welcome,
-    ) -> Result<(Welcomed, Duration), Refusal> {
-        let Some(Challenged { round_trip, transcript, cluster_key, server_key, revision }) = &self.challenge
+    ) -> Result<(WelcomeInfo, Duration), Refusal> {
+        let Some(ChallengeState { round_trip, transcript, cluster_key, server_key, revision }) =
+            &self.challenge
         else {
             return Err(Refusal::new(Code::OutOfOrder));
         };
 
         let signer = server_key.as_ref().unwrap_or(cluster_key);
         if !transcript.verify(Domain::Welcome, signer, &welcome.signature) {
-            let detail = "the server's welcome message is not signed by the cluster key";
+            let detail = "the server's welcome message has an invalid signature";
             return Err(Refusal::new(Code::BadSignature).detail(detail));
         }
 
@@ -152,7 +152,7 @@ impl Handshake {
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(welcome.kind));
         }
         if welcome.kind == ClusterNetwork::Private && welcome.effective == EffectiveNetwork::Public {
-            let detail = "the server reported that a PRIVATE cluster is effectively PUBLIC";
+            let detail = "the cluster is PRIVATE, but the server is operating it as PUBLIC";
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(detail));
         }
 
@@ -160,7 +160,7 @@ impl Handshake {
         let idle_timeout = Duration::from_millis(u64::from(welcome.idle_timeout_ms));
         let lifetime_s =
             certificate.not_after_unix_s.saturating_sub(clock.unix_s(now)).min(MAX_CERTIFICATE_LIFETIME_S);
-        let membership = Welcomed {
+        let membership = WelcomeInfo {
             lifetime: Duration::from_secs(lifetime_s),
             kind: welcome.kind,
             effective: welcome.effective,
@@ -178,7 +178,7 @@ impl Handshake {
             leases: welcome.leases,
             leaderless: welcome.leaderless,
             has_rules: welcome.has_rules,
-            again: false,
+            is_rejoin: false,
         };
 
         Ok((membership, idle_timeout.clamp(IDLE_TIMEOUT_RANGE.0, IDLE_TIMEOUT_RANGE.1)))
@@ -202,10 +202,10 @@ pub(super) fn verify_own_certificate(
         .map_err(|error| Refusal::new(Code::BadSignature).detail(error))?;
 
     let config = &env.config;
-    let is_own = certificate.cluster == config.cluster
+    let is_for_this_node = certificate.cluster == config.cluster
         && (certificate.name == config.name || config.renamable || env.pass.is_some())
         && certificate.node == NodeId::from(&config.key);
-    if is_own {
+    if is_for_this_node {
         Ok(certificate)
     } else {
         let detail = "the membership certificate was not issued to this node";
@@ -226,8 +226,8 @@ fn build_hello(env: &mut Env, local_ip: IpAddr, resume: Option<ResumeToken>) -> 
     let instance = *env.instance.get_or_insert_with(|| InstanceId::from_bytes(*first_half(&random)));
 
     let config = &env.config;
-    // Only the home server can enforce access rules and passes. If either applies, omit the
-    // certificate so that foreign servers reject the node.
+    // Only the home server can enforce access rules and validate passes (JWTs). If either is in
+    // use, omit the certificate so that all other servers reject the node.
     let membership = if env.needs_home() { None } else { config.membership.as_ref() };
 
     Hello {

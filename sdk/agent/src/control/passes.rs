@@ -1,7 +1,8 @@
 //! Renews the node's pass (JWT) before it expires.
 //!
-//! The agent never parses a pass. The node's membership certificate expires together with the pass,
-//! so the agent schedules the renewal from the certificate's expiry time, using the server's clock.
+//! The agent never parses the JWT. The membership certificate that the server issues expires at the
+//! same time as the pass, so the agent schedules the renewal based on the certificate's expiry time
+//! and the server's clock.
 
 use std::time::{Duration, Instant};
 
@@ -59,14 +60,14 @@ impl Passes {
     /// Handles the refusal of the next pass.
     pub(super) fn refused(&mut self, env: &mut Env, now: Instant, refusal: &Refusal) -> Step {
         if self.offered.is_none() {
-            return Step::Quiet;
+            return Step::None;
         }
         if let Some(ms) = refusal.retry_after_ms.filter(|_| refusal.code != Code::PassExpired) {
             self.due = Some(now + Duration::from_millis(ms).clamp(MIN_DELAY, MAX_RETRY_AFTER));
-            return Step::Quiet;
+            return Step::None;
         }
         self.retry(env, now);
-        Step::NoPass
+        Step::PassFailed
     }
 }
 
@@ -100,11 +101,11 @@ impl Control {
         self.passes.is_fetching = false;
         let Some(pass) = pass else {
             self.passes.retry(env, now);
-            return Step::NoPass;
+            return Step::PassFailed;
         };
         if self.is_member() {
             self.passes.offer(env, now, pass);
-            return Step::Quiet;
+            return Step::None;
         }
         env.pass = Some(pass);
         // Only the first replacement skips the backoff: a backend may give expired passes for ever.
@@ -115,7 +116,7 @@ impl Control {
             // The server's verdict would concern the former pass.
             self.open(env, now, self.servers.current());
         }
-        Step::Quiet
+        Step::None
     }
 
     /// Plans the next pass after a certificate that is valid for so many more seconds.
@@ -145,6 +146,6 @@ impl Control {
 }
 
 pub(super) fn unsupported() -> Refusal {
-    let hint = "the server runs an older version that does not support passes (JWTs); upgrade it".to_owned();
+    let hint = "the server is too old to support passes (JWTs); upgrade the server".to_owned();
     Refusal { hint, ..Refusal::new(Code::ProtocolVersion) }
 }

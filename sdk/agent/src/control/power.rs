@@ -52,7 +52,7 @@ impl Control {
     pub(crate) fn wake(&mut self, env: &mut Env, now: Instant) {
         if let State::Member(presence) = &mut self.state {
             presence.dormant_interval = None;
-            presence.doubt(now);
+            presence.mark_suspect(now);
             presence.ping(env, now);
         }
     }
@@ -60,9 +60,9 @@ impl Control {
     /// Checks the connection, or starts the next attempt at once.
     pub(crate) fn network_changed(&mut self, env: &mut Env, now: Instant) -> Step {
         if let State::Member(presence) = &mut self.state {
-            presence.doubt(now);
+            presence.mark_suspect(now);
         }
-        self.network_gained(env, now)
+        self.on_network_available(env, now)
     }
 
     pub(crate) fn is_suspended(&self) -> bool {
@@ -71,11 +71,11 @@ impl Control {
 
     pub(crate) fn suspend(&mut self, env: &mut Env) -> Step {
         let retry_at = match self.state {
-            State::Suspended { .. } | State::Leaving { .. } | State::Ended => return Step::Quiet,
+            State::Suspended { .. } | State::Leaving { .. } | State::Ended => return Step::None,
             State::Waiting { until, .. } => Some(until),
             State::Opening { .. } | State::Handshake { .. } | State::Member(_) => None,
         };
-        let step = if self.is_member() { Step::Lost } else { Step::Quiet };
+        let step = if self.is_member() { Step::Lost } else { Step::None };
         self.state = State::Suspended { retry_at };
         self.servers.end_round();
         env.push(Output::CloseControl);
@@ -86,7 +86,8 @@ impl Control {
     /// Joins at once, unless all servers have ordered a wait. False if the node is not suspended.
     pub(crate) fn resume(&mut self, now: Instant) -> bool {
         let State::Suspended { retry_at } = self.state else { return false };
-        self.state = State::Waiting { until: retry_at.unwrap_or(now), is_optional: false, is_ordered: false };
+        self.state =
+            State::Waiting { until: retry_at.unwrap_or(now), is_optional: false, was_rejected: false };
         self.offline_since = Some(now);
         self.retry_now(now);
         true

@@ -33,33 +33,34 @@ const MIN_CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const MIN_RENEWAL_DELAY: Duration = Duration::from_secs(60);
 /// How long the server has to respond when the connection may have been broken by a long silence or
 /// a network change.
-const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
+const SUSPECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of an active session.
 #[derive(Debug)]
 pub(super) struct Presence {
     /// When the session started.
     pub(super) since: Instant,
-    /// The schedule for renewing the certificate. This is `None` on a foreign server.
+    /// The schedule for renewing the certificate. This is `None` unless the node is connected to
+    /// its home server (the one that holds the cluster key).
     pub(super) renewal: Option<RenewalPlan>,
     /// When the node last requested a renewal to check the clock.
     pub(super) last_clock_check: Option<Instant>,
     /// Whether the server currently has no Raft leader, in which case the node's peers may be
     /// connected to other servers.
     pub(super) is_leaderless: bool,
-    /// Whether the node must reconnect using a different address, because the cluster's effective
-    /// network has changed and the current address is no longer allowed.
-    pub(super) is_misplaced: bool,
+    /// Whether the node must reconnect using a different address, because the cluster has switched
+    /// between PUBLIC and PRIVATE and the current address is no longer allowed.
+    pub(super) needs_new_address: bool,
     /// When to open the next trial connection to another server.
     pub(super) trial_at: Option<Instant>,
     /// When the last message from the server was received.
-    pub(super) heard: Instant,
+    pub(super) last_received: Instant,
     /// When the last ping was sent.
     pub(super) last_ping: Instant,
     pub(super) outstanding: Box<Outstanding>,
     /// When the connection was marked as suspect. Any later message from the server clears the
     /// mark.
-    pub(super) doubted: Option<Instant>,
+    pub(super) marked_suspect_at: Option<Instant>,
     /// The ping interval if the node is dormant.
     pub(super) dormant_interval: Option<Duration>,
     pub(super) idle_timeout: Duration,
@@ -68,7 +69,7 @@ pub(super) struct Presence {
 }
 
 /// The schedule for renewing the membership certificate. Only the home server issues certificates,
-/// so a session with a foreign server has no schedule.
+/// so sessions with other servers have no schedule.
 #[derive(Debug)]
 pub(super) struct RenewalPlan {
     /// When to send the next renewal request.
@@ -83,8 +84,8 @@ impl Control {
     /// Requests a new certificate immediately to learn the server's current time.
     ///
     /// This is called when the machine wakes from sleep, when its clock is changed, or when a
-    /// peer's certificate has a validity period that suggests that a clock is wrong. It does
-    /// nothing unless the node is connected to its home server.
+    /// peer's certificate appears to be expired or not yet valid, which may indicate clock skew. It
+    /// does nothing unless the node is connected to its home server.
     pub(crate) fn check_clock(&mut self, env: &mut Env, now: Instant) {
         if let State::Member(presence) = &mut self.state
             && presence.renewal.is_some()
@@ -99,7 +100,7 @@ impl Control {
     /// ignored.
     pub(super) fn handle_renewal(&mut self, env: &mut Env, now: Instant, renewal: Renewal) -> Step {
         let (State::Member(presence), Some(cluster_key)) = (&mut self.state, self.pinned_key) else {
-            return Step::Quiet;
+            return Step::None;
         };
 
         // A certificate is valid from the moment it is issued, so this is the server's current
@@ -108,7 +109,7 @@ impl Control {
         let Ok(certificate) = verify_own_certificate(env, &cluster_key, &renewal.certificate, issued_at_s)
         else {
             env.counters.control_refused += 1;
-            return Step::Quiet;
+            return Step::None;
         };
 
         let lifetime_s =
@@ -123,32 +124,34 @@ impl Control {
 impl Presence {
     /// Records that a message was received from the server.
     pub(super) fn record_activity(&mut self, now: Instant) {
-        self.heard = now;
+        self.last_received = now;
         self.outstanding.postpone(now);
     }
 
-    /// Returns when the connection was marked as suspect, or `None` if the server has been heard
-    /// from since.
-    fn unresolved_doubt(&self) -> Option<Instant> {
-        self.doubted.filter(|at| self.heard < *at)
+    /// Returns when the connection was marked as suspect, or `None` if a message has arrived since
+    /// then.
+    fn suspect_since(&self) -> Option<Instant> {
+        self.marked_suspect_at.filter(|at| self.last_received < *at)
     }
 
     /// Marks the connection as suspect. It will be considered lost unless the server sends a
-    /// message within [`DOUBT_TIMEOUT`].
-    pub(super) fn doubt(&mut self, now: Instant) {
-        self.doubted = self.unresolved_doubt().or(Some(now));
+    /// message within [`SUSPECT_TIMEOUT`].
+    pub(super) fn mark_suspect(&mut self, now: Instant) {
+        self.marked_suspect_at = self.suspect_since().or(Some(now));
     }
 
-    /// Returns when the connection is considered lost if no further message arrives.
+    /// Returns the time at which the connection will be considered lost if no further messages
+    /// arrive.
     pub(super) fn lost_at(&self) -> Instant {
-        let idle_deadline = self.heard + self.dormant_interval.unwrap_or_default() + self.idle_timeout;
-        self.unresolved_doubt().map_or(idle_deadline, |at| at + DOUBT_TIMEOUT)
+        let idle_deadline =
+            self.last_received + self.dormant_interval.unwrap_or_default() + self.idle_timeout;
+        self.suspect_since().map_or(idle_deadline, |at| at + SUSPECT_TIMEOUT)
     }
 
     /// Sends a ping to the server.
     pub(super) fn ping(&mut self, env: &mut Env, now: Instant) {
         if self.dormant_interval.is_some() {
-            self.doubt(now);
+            self.mark_suspect(now);
         }
 
         self.ping_seq += 1;
@@ -161,7 +164,7 @@ impl Presence {
     pub(super) fn next_ping(&self) -> Instant {
         let keepalive = match self.dormant_interval {
             Some(interval) => self.last_ping + interval,
-            None => self.heard.max(self.last_ping) + self.idle_timeout / PINGS_PER_IDLE_TIMEOUT,
+            None => self.last_received.max(self.last_ping) + self.idle_timeout / PINGS_PER_IDLE_TIMEOUT,
         };
 
         self.outstanding.ping_at().map_or(keepalive, |at| at.min(keepalive))
@@ -173,13 +176,13 @@ impl Presence {
         match message {
             ServerMessage::Ping { seq } => {
                 env.send(ClientMessage::Pong { seq });
-                Step::Quiet
+                Step::None
             }
             ServerMessage::Pong { .. } => {
                 self.outstanding.settle();
-                Step::Quiet
+                Step::None
             }
-            ServerMessage::Unknown => Step::Quiet,
+            ServerMessage::Unknown => Step::None,
             ServerMessage::Challenge(_)
             | ServerMessage::Welcome(_)
             | ServerMessage::Certificate(_)
@@ -187,7 +190,7 @@ impl Presence {
             | ServerMessage::Redirect { .. }
             | ServerMessage::Draining { .. } => {
                 env.counters.control_refused += 1;
-                Step::Quiet
+                Step::None
             }
             message => Step::Deliver(Box::new(message)),
         }
@@ -222,7 +225,7 @@ pub(super) fn renewal_delay(env: &mut Env, lifetime: Duration) -> Duration {
 pub(super) fn publish_membership(env: &mut Env, cluster_key: PublicKey, certificate: &CertificateText) {
     let membership = meetpoint_proto::MembershipCertificate { cluster_key, certificate: certificate.clone() };
 
-    // The node needs the certificate to join foreign servers.
+    // The node needs the certificate to join any server other than its home server.
     env.config.membership = Some(membership.clone());
     env.push(Output::Membership(Box::new(membership)));
 }

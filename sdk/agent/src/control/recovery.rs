@@ -1,9 +1,10 @@
-//! Detects a silently failed control connection and decides how quickly to reconnect.
+//! Detects when the control connection has failed silently and decides how quickly to reconnect.
 //!
 //! When a ping goes unanswered for too long, the node probes its servers by opening trial
 //! connections. It fails over to the first server that accepts one, unless the pong arrives first.
 //! A slow link does not trigger failover, because the pong arrives before a new connection can be
-//! established. Nor does an outage on the node's own link, since the trial connections fail too.
+//! established. If the node's own link is down, the trial connections fail too, so the node keeps
+//! its current server.
 //!
 //! An idle node sends no additional pings, so it only notices a failure at its next keepalive.
 
@@ -112,10 +113,10 @@ impl Control {
 
         let limit = self.retry_limit(env, now);
         match (&mut self.state, limit) {
-            (State::Waiting { until, is_ordered: false, .. }, Some(limit)) => {
+            (State::Waiting { until, was_rejected: false, .. }, Some(limit)) => {
                 *until = (*until).min(now + limit);
             }
-            (State::Opening { race_at: race_at @ None, give_up: Some(_), .. }, _)
+            (State::Opening { race_at: race_at @ None, deadline: Some(_), .. }, _)
                 if urgency == Urgency::Urgent =>
             {
                 *race_at = Some(now);
@@ -151,7 +152,7 @@ impl Control {
         let State::Member(presence) = &mut self.state else { return };
         presence.outstanding.is_machine_up = false;
 
-        let is_quiet = presence.heard + URGENT_PONG_TIMEOUT <= now;
+        let is_quiet = presence.last_received + URGENT_PONG_TIMEOUT <= now;
         if is_quiet && presence.outstanding.ping.is_none() {
             presence.ping(env, now);
         }

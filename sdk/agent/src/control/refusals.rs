@@ -11,7 +11,8 @@ use super::{Control, Step, passes};
 use crate::api::Ended;
 use crate::env::Env;
 
-/// Errors that retrying cannot fix, regardless of which message carries them.
+/// Permanent errors, which retrying cannot fix. The type of message that carries the error makes no
+/// difference.
 ///
 /// All other errors are retried. These include a server being full, restarting or out of disk
 /// space, as well as unrecognized codes from a newer server.
@@ -48,8 +49,8 @@ const FINAL_REFUSALS: &[Code] = &[
 
 /// Permanent errors that are specific to one server. Another server may still accept the node.
 ///
-/// The server may not serve this cluster, may require a certificate that the node does not have
-/// yet, or may use a different protocol version.
+/// For example, the server might not host this cluster, might require a certificate that the node
+/// does not have yet, or might use a different protocol version.
 const SERVER_REFUSALS: &[Code] = &[Code::NotHome, Code::UnknownCluster, Code::ProtocolVersion];
 /// Permanent errors that are specific to the node's source address. The node may still be accepted
 /// if it reaches the cluster through another server address.
@@ -65,7 +66,7 @@ impl Control {
 
     /// Handles a rejection from the server.
     pub(super) fn handle_refusal(&mut self, env: &mut Env, now: Instant, refusal: Refusal) -> Step {
-        // A server that ignores the pass and requires a token is too old to support passes.
+        // A server that ignores the pass (JWT) and requires a token is too old to support passes.
         if env.pass.is_some() && refusal.code == Code::TokenRequired {
             return self.handle_refusal(env, now, passes::unsupported());
         }
@@ -79,9 +80,9 @@ impl Control {
             self.servers.forget_session();
         }
 
-        let is_foreign = SERVER_REFUSALS.contains(&refusal.code);
-        if (is_foreign || ADDRESS_REFUSALS.contains(&refusal.code)) && self.servers.others() > 0 {
-            self.servers.note_unfit(is_foreign);
+        let is_server_specific = SERVER_REFUSALS.contains(&refusal.code);
+        if (is_server_specific || ADDRESS_REFUSALS.contains(&refusal.code)) && self.servers.others() > 0 {
+            self.servers.mark_unusable(is_server_specific);
             return self.handle_disconnect(env, now, Some(refusal));
         }
 

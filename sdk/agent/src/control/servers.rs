@@ -10,11 +10,11 @@
 //!
 //! The *home* server is the one that holds the cluster key. Any other server admits the node as a
 //! *visitor*, based on the membership certificate issued by the home server. A visitor keeps
-//! probing for its home server, with a separate backoff, and moves as soon as a possible home
-//! server accepts a connection. If that server then rejects it, the node falls back to the server
-//! it just left.
+//! looking for its home server, using a separate backoff timer. It switches as soon as it can
+//! connect to a server that might be the home server. If the new server rejects the node, the node
+//! falls back to the previous one.
 //!
-//! A resume token is only ever sent to the server that issued it.
+//! A token for resuming a session is only ever sent to the server that issued it.
 //!
 //! A server discovered through DNS is marked as withdrawn when it disappears from the domain's
 //! records. An existing session with that server continues, but the node does not reconnect to it.
@@ -230,12 +230,12 @@ impl Servers {
     }
 
     /// The current server has asked for a short pause.
-    pub(crate) fn note_pause(&mut self, pause: Duration) {
+    pub(crate) fn record_pause(&mut self, pause: Duration) {
         self.pause = self.pause.max(pause);
     }
 
     /// Notes that the current server can't serve this node, and whether that shows that it is not the cluster's home.
-    pub(crate) fn note_unfit(&mut self, is_foreign: bool) {
+    pub(crate) fn mark_unusable(&mut self, is_foreign: bool) {
         self.unfit += 1;
         self.known[self.current].is_foreign |= is_foreign;
     }

@@ -4,13 +4,13 @@
 //! The node opens trial connections in these situations:
 //!
 //! * The node is disconnected. It joins the first server that accepts a connection.
-//! * The node is connected to a foreign server (one without the cluster key) and is looking for its
-//!   home server.
-//! * The current server has no Raft leader. The node looks for a server that does, since its peers
-//!   are probably connected there.
-//! * The node's address is no longer allowed: it connected over loopback and the cluster became
-//!   PUBLIC, or from a public address and the cluster became PRIVATE. It looks for another way to
-//!   reach the server.
+//! * The node is looking for its *home* server (the one that holds the cluster key) while connected
+//!   to a different one.
+//! * The current server has no Raft leader. The node looks for a server that has one, since that is
+//!   where its peers are likely to be.
+//! * The node needs another route to the server because its source address is no longer allowed.
+//!   Loopback addresses are ruled out when the cluster becomes PUBLIC, and public addresses when it
+//!   becomes PRIVATE.
 //! * A ping has gone unanswered for too long. The node fails over to the first server that accepts
 //!   a connection (see [`recovery`](super::recovery)).
 
@@ -25,20 +25,21 @@ impl Control {
     /// Sets the time of a member's next trial, if it needs one.
     pub(super) fn plan_trial(&mut self, env: &mut Env, now: Instant) {
         let State::Member(presence) = &mut self.state else { return };
-        presence.trial_at = if presence.renewal.is_none() || presence.is_leaderless || presence.is_misplaced {
-            self.servers.next_trial(now, env.config.backoff.base, &mut env.rng)
-        } else {
-            self.servers.end_trials();
-            None
-        };
+        presence.trial_at =
+            if presence.renewal.is_none() || presence.is_leaderless || presence.needs_new_address {
+                self.servers.next_trial(now, env.config.backoff.base, &mut env.rng)
+            } else {
+                self.servers.end_trials();
+                None
+            };
     }
 
     /// Sets whether the member has to come by another address.
-    pub(crate) fn set_misplaced(&mut self, env: &mut Env, now: Instant, is_misplaced: bool) {
+    pub(crate) fn set_needs_new_address(&mut self, env: &mut Env, now: Instant, needs_new_address: bool) {
         if let State::Member(presence) = &mut self.state
-            && presence.is_misplaced != is_misplaced
+            && presence.needs_new_address != needs_new_address
         {
-            presence.is_misplaced = is_misplaced;
+            presence.needs_new_address = needs_new_address;
             self.plan_trial(env, now);
         }
     }
@@ -79,7 +80,7 @@ impl Control {
             | State::Suspended { .. }
             | State::Ended => {}
         }
-        Step::Quiet
+        Step::None
     }
 
     /// Opens the control connection to a server that has just accepted a trial connection.

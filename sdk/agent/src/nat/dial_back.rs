@@ -1,9 +1,9 @@
-//! Dial-backs, which prove that this node can receive unsolicited traffic.
+//! Handles *dial-backs*: test packets that prove this node can receive unsolicited traffic.
 //!
 //! The server sends a nonce from an address that the node's main socket has never sent to. The node
 //! echoes each nonce once over the control connection for the server to verify. If the server has
-//! no suitable second address, it has a third party, the *witness*, send the nonce instead. The
-//! witness is another seed (a server endpoint) or a publicly reachable node.
+//! no suitable second address, it asks a third party (the *witness*) to send the nonce instead. The
+//! witness is either another of the server's endpoints (a *seed*) or a publicly reachable node.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -1,26 +1,27 @@
 //! NAT behavior discovery (RFC 5780), run from a dedicated socket.
 //!
-//! Discovery uses a fresh port to ensure that no earlier packet can have opened the NAT for the
-//! server's alternate address. The filtering tests run first. They all send to the primary address,
-//! so they can run concurrently without affecting each other. The mapping tests must come afterward
-//! because they send to the alternate address. If the mapping depends on the destination,
-//! additional sockets are opened to learn how the NAT allocates ports ([`super::allocator`]).
+//! Discovery uses a fresh port so that the NAT has no existing state for the server's alternate
+//! address. The filtering tests run first. They all send to the primary address, so they can run
+//! concurrently without affecting each other. The mapping tests must come afterward because they
+//! send to the alternate address. If the mapping depends on the destination, additional sockets are
+//! opened to learn how the NAT allocates ports ([`super::allocator`]).
 //!
 //! The filtering tests have a side effect: their responses reach the NAT before the node has sent
-//! anything to the addresses they come from. Some NATs drop such a packet but remember it, and pick
-//! a different external port when the node later sends to that address. This can make a NAT look
-//! symmetric when it is not, so mappings that differ only for those addresses do not count.
+//! anything to the addresses they come from. Some NATs drop these responses but still create state
+//! for them. When the node later sends to one of those addresses, the NAT picks a different
+//! external port, which makes it look symmetric. To avoid this false positive, discovery ignores
+//! mappings that differ only for those addresses.
 //!
 //! A NAT that allocates from a block of ports may or may not reuse a port for several destinations.
-//! The initial sample of sixteen mappings is too small to tell, since it rarely contains a
-//! duplicate either way. After reporting its result, discovery keeps opening sockets one at a time.
-//! It stops when two mappings share a port, or when the sample is so large that a NAT that reuses
-//! ports would almost certainly have done so.
+//! The initial sample of 16 mappings is too small to tell, since duplicates are rare even if ports
+//! are reused. To find out, discovery keeps opening sockets one at a time after reporting its
+//! result. It stops when two mappings share a port, or when the sample is large enough to make port
+//! reuse very unlikely.
 //!
-//! The server may hint that another node behind the same NAT found the NAT to be symmetric. In that
-//! case, the order is reversed: the mapping tests run first, so that the port allocation can be
-//! reported without waiting for the filtering tests to time out. Filtering is then tested from the
-//! last of the new sockets. If the hint turns out to be wrong, discovery restarts in the normal
+//! The server may hint that the NAT is symmetric, based on a report from another node behind it. In
+//! that case, the order is reversed: the mapping tests run first, so that the port allocation can
+//! be reported without waiting for the filtering tests to time out. Filtering is then tested from
+//! the last of the new sockets. If the hint turns out to be wrong, discovery restarts in the normal
 //! order, so no result depends on the hint.
 //!
 //! The last step is to trace the route to the server ([`crate::route`]).

@@ -1,9 +1,11 @@
-//! Selects which STUN server to query for the main socket's NAT mapping, per address family.
+//! Selects which STUN server to query for the main socket's NAT mapping. Each address family is
+//! handled separately.
 //!
 //! The servers are queried in order of preference, with a short delay between them, until one
-//! reports a public mapping. From then on, servers further down the list are not contacted, so an
+//! reports a public address. From then on, servers further down the list are not contacted, so an
 //! idle node only refreshes one mapping no matter how many servers there are. Servers higher up the
-//! list are retried periodically. A private mapping is only used while no public one is available.
+//! list are retried periodically. A private address is used as a fallback until a server reports a
+//! public one.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -11,7 +13,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::addr;
 use meetpoint_proto::wire::StunServer;
 
-use super::observer::{Handled, Observer};
+use super::observer::{Disposition, Observer};
 use crate::env::Env;
 use crate::stun::Datagram;
 
@@ -39,7 +41,8 @@ impl std::fmt::Debug for Endpoint {
 pub(super) struct Failover {
     /// All servers, in order of preference.
     endpoints: Vec<Endpoint>,
-    /// The observers for a prefix of `endpoints`, in the same order. Never empty.
+    /// One observer for each endpoint in use. These are always the first entries of `endpoints`, in
+    /// the same order. Never empty.
     observers: Vec<Observer>,
     /// The earliest time at which the next endpoint may be queried.
     next_at: Instant,
@@ -84,7 +87,8 @@ impl Failover {
         self.observers.iter().position(|observer| observer.live_mapping().is_some())
     }
 
-    /// Returns the next endpoint to query, unless it cannot improve on the current mapping.
+    /// Returns the next endpoint to query, if it could report a better mapping than the current
+    /// one.
     fn next_endpoint(&self) -> Option<&Endpoint> {
         let next = self.endpoints.get(self.observers.len())?;
 
@@ -98,7 +102,7 @@ impl Failover {
         is_needed.then_some(next)
     }
 
-    /// Returns when [`Self::handle_timeout`] should be called next.
+    /// Returns the next time [`Self::handle_timeout`] should be called.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let failover_at = self.next_endpoint().map(|_| self.next_at);
         self.observers.iter().map(Observer::deadline).chain(failover_at).min()
@@ -137,11 +141,11 @@ impl Failover {
         now: Instant,
         source: SocketAddr,
         datagram: &Datagram<'_>,
-    ) -> Handled {
+    ) -> Disposition {
         let observer = self.observers.iter_mut().find(|observer| observer.server() == source);
-        let handled = match observer {
+        let disposition = match observer {
             Some(observer) => observer.handle(env, now, datagram),
-            None => Handled::Foreign,
+            None => Disposition::Ignored,
         };
 
         // Once a server reports a public mapping, stop querying the less preferred ones.
@@ -149,7 +153,7 @@ impl Failover {
             self.observers.truncate(index + 1);
         }
 
-        handled
+        disposition
     }
 }
 

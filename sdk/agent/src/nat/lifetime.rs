@@ -6,8 +6,8 @@
 //! close enough or the maximum number of trials is reached.
 //!
 //! A missing response could also be caused by packet loss. To rule that out, the request is
-//! immediately repeated with a fresh mapping, and the old mapping only counts as expired if this
-//! second request succeeds. If the server or the NAT does not support the test at all, there is no
+//! immediately repeated with a fresh mapping. If this second request succeeds, the old mapping is
+//! considered expired. If the server or the NAT does not support the test at all, there is no
 //! result.
 //!
 //! A NAT can also lose a mapping for other reasons, for example because it restarted or reassigns

@@ -1,21 +1,21 @@
-//! Discovers the main socket's NAT mapping using one STUN server and keeps the mapping alive.
+//! Discovers the main socket's NAT mapping by querying a STUN server, and keeps that mapping alive.
 //!
-//! Binding requests are only sent to the server's primary address. Sending to the alternate address
-//! from the main socket would open an address-restricted NAT for that address. That would defeat
-//! the dial-back test, in which the server sends from the alternate address to find out whether the
-//! node accepts unsolicited traffic.
+//! Binding requests always go to the server's primary address. The server uses its alternate
+//! address to test whether the node accepts unsolicited traffic (the *dial-back* test). If the main
+//! socket had already sent to the alternate address, an address-restricted NAT would let the test
+//! packet through, producing a false positive.
 //!
-//! The first request contains only the username, and the server responds with a challenge (RFC
-//! 8489, section 9.2.4). Authenticated requests then include the nonce from that challenge, which
-//! proves to the server that the node can receive packets at its source address.
+//! The first request contains only the username, and the server responds with a challenge
+//! (RFC 8489, section 9.2.4). Subsequent authenticated requests echo the nonce from the challenge,
+//! proving that the node can receive packets at its source address.
 //!
-//! Routine refreshes use plain Binding requests, which are a fifth of the size but get an
-//! unauthenticated response. If that response is lost or reports a different mapping, the node
-//! sends an authenticated request and trusts only the response to that. A nonce is only valid for
-//! the source address it was issued to, so a new mapping requires a new challenge.
+//! Routine refreshes use unauthenticated Binding requests, which are about a fifth of the size.
+//! Their responses can be forged, so they are never trusted to change the mapping. If a response is
+//! lost or reports a different mapping, the node follows up with an authenticated request. Each
+//! nonce is bound to one source address, so a new mapping requires a new challenge.
 //!
-//! A changed mapping means that the NAT has expired the old one or has restarted. Peers can then no
-//! longer reach the node at its previous address.
+//! If the mapping changes, either the old one timed out or the NAT restarted. In both cases, peers
+//! can no longer reach the node at its previous address.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -30,8 +30,8 @@ use crate::stun::{self, Class, Credential, Datagram, TransactionId};
 /// shorter timeout is used because a joining node is waiting for the response.
 const FIRST_RTO: Duration = Duration::from_millis(200);
 /// The timeout for all later retransmissions. Two exchanges must complete within the server's 5 s
-/// timeout, even with 25% packet loss. With exponential backoff, one node in fifty would fail under
-/// those conditions.
+/// timeout, even with 25% packet loss. With exponential backoff, 2% of nodes would miss that
+/// deadline.
 const MAX_RTO: Duration = Duration::from_millis(300);
 /// The maximum number of transmissions per request, spanning 4.4 s in total. This is Rc in RFC
 /// 8489, where the default is 7.
@@ -39,8 +39,9 @@ const MAX_SENDS: u32 = 15;
 /// The delay before retrying after a failed request. The node keeps trying because UDP may be
 /// unblocked later.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
-/// The maximum retry delay. The delay doubles only while another server is responding, because this
-/// server may then be permanently unreachable from the node's network.
+/// The maximum retry delay. If another server is responding, this one may be permanently
+/// unreachable from the node's network, so the delay doubles after each failure. Otherwise, it
+/// stays at [`RETRY_DELAY`].
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(160);
 /// The maximum number of consecutive challenges. Beyond this, the server is assumed to have
 /// rejected the credential.
@@ -50,30 +51,30 @@ const MAX_CHALLENGES: u32 = 3;
 enum State {
     /// Waiting until the next request is due.
     Idle { until: Instant },
-    /// A request is in flight. `is_plain` is set for an unauthenticated refresh.
-    InFlight { id: TransactionId, sent: u32, retransmit_at: Instant, is_plain: bool },
+    /// A request is in flight. `is_unauthenticated` is set for an unauthenticated refresh.
+    InFlight { id: TransactionId, attempts: u32, retransmit_at: Instant, is_unauthenticated: bool },
 }
 
 /// Whether a STUN server is responding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Contact {
+enum ServerStatus {
     /// The first request has not completed yet.
     Unknown,
     /// The server has responded, and no request has timed out since.
     Responsive,
     /// A request timed out after all retransmissions, and there has been no response since.
-    Silent,
+    Unresponsive,
 }
 
 /// The result of passing a datagram to an observer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Handled {
+pub(crate) enum Disposition {
     /// The datagram is not for this observer but may belong to another part of the agent.
-    Foreign,
+    Ignored,
     /// The observer consumed the datagram.
     Consumed,
     /// The observer consumed the datagram, and the mapping has changed.
-    Moved,
+    MappingChanged,
 }
 
 /// Tracks the main socket's mapping as seen by one STUN server.
@@ -89,14 +90,14 @@ pub(crate) struct Observer {
     /// nonce.
     is_nonce_stale: bool,
     state: State,
-    contact: Contact,
+    status: ServerStatus,
     /// The delay applied after the most recent request timed out.
     retry_delay: Duration,
     /// The mapped address, and when the server last reported it.
     mapped: Option<(SocketAddr, Instant)>,
-    /// A time shortly before a peer's next check, if known. The mapping should be refreshed by
-    /// then.
-    before_check: Option<Instant>,
+    /// The deadline for refreshing the mapping ahead of a peer's next connectivity check, if one is
+    /// expected.
+    refresh_deadline: Option<Instant>,
 }
 
 impl Observer {
@@ -110,10 +111,10 @@ impl Observer {
             challenges: 0,
             is_nonce_stale: false,
             state: State::Idle { until: now },
-            contact: Contact::Unknown,
+            status: ServerStatus::Unknown,
             retry_delay: RETRY_DELAY,
             mapped: None,
-            before_check: None,
+            refresh_deadline: None,
         }
     }
 
@@ -122,13 +123,13 @@ impl Observer {
     }
 
     /// Returns whether the server has responded and no request has timed out since.
-    pub(crate) fn answers(&self) -> bool {
-        self.contact == Contact::Responsive
+    pub(crate) fn is_responsive(&self) -> bool {
+        self.status == ServerStatus::Responsive
     }
 
-    /// Returns the mapped address, unless the server has stopped responding.
+    /// Returns the mapped address, or `None` if it is unknown or the server has stopped responding.
     pub(crate) fn live_mapping(&self) -> Option<SocketAddr> {
-        if self.is_silent() { None } else { self.mapped() }
+        if self.is_unresponsive() { None } else { self.mapped() }
     }
 
     /// Returns the credential derived from the server's challenge. Other requests from the same
@@ -139,8 +140,8 @@ impl Observer {
 
     /// Returns whether requests are timing out, which suggests that UDP to or from the server is
     /// blocked in this address family.
-    pub(crate) fn is_silent(&self) -> bool {
-        self.contact == Contact::Silent
+    pub(crate) fn is_unresponsive(&self) -> bool {
+        self.status == ServerStatus::Unresponsive
     }
 
     /// Returns the mapped address that the server reported most recently.
@@ -148,7 +149,7 @@ impl Observer {
         self.mapped.map(|(mapped, _)| mapped)
     }
 
-    /// Returns when [`Self::handle_timeout`] should be called next.
+    /// Returns the next time [`Self::handle_timeout`] should be called.
     pub(crate) fn deadline(&self) -> Instant {
         match self.state {
             State::Idle { until } => until,
@@ -157,8 +158,8 @@ impl Observer {
     }
 
     /// Returns whether the server is responsive and a request to it is due or in flight.
-    pub(crate) fn is_asking(&self, now: Instant) -> bool {
-        self.answers() && !matches!(self.state, State::Idle { until } if until > now)
+    pub(crate) fn has_pending_request(&self, now: Instant) -> bool {
+        self.is_responsive() && !matches!(self.state, State::Idle { until } if until > now)
     }
 
     /// Ensures that the next request is sent no later than `at`.
@@ -173,7 +174,7 @@ impl Observer {
     ///
     /// A request that is already due or in flight is not rescheduled.
     pub(crate) fn schedule_refresh_at(&mut self, now: Instant, at: Instant, max_age: Duration) {
-        self.before_check = Some(at);
+        self.refresh_deadline = Some(at);
 
         if let (State::Idle { until }, Some((_, confirmed_at))) = (&mut self.state, self.mapped)
             && *until > now
@@ -182,8 +183,7 @@ impl Observer {
         }
     }
 
-    /// Returns whether the server has confirmed the mapping since `since`, or at most `tolerance`
-    /// before it.
+    /// Returns whether the server last confirmed the mapping no earlier than `since - tolerance`.
     pub(crate) fn is_confirmed_since(&self, since: Instant, tolerance: Duration) -> bool {
         self.mapped.is_some_and(|(_, confirmed_at)| confirmed_at + tolerance >= since)
     }
@@ -200,45 +200,47 @@ impl Observer {
     pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant, any_server_responds: bool) {
         match self.state {
             State::Idle { until } if until <= now => {
-                let is_plain = self.credential.is_some() && self.mapped.is_some();
-                self.send_request(env, now, is_plain);
+                let is_unauthenticated = self.credential.is_some() && self.mapped.is_some();
+                self.send_request(env, now, is_unauthenticated);
             }
-            State::InFlight { sent, retransmit_at, .. } if retransmit_at <= now && sent >= MAX_SENDS => {
-                let should_back_off = self.is_silent() && any_server_responds;
+            State::InFlight { attempts, retransmit_at, .. }
+                if retransmit_at <= now && attempts >= MAX_SENDS =>
+            {
+                let should_back_off = self.is_unresponsive() && any_server_responds;
                 self.retry_delay =
                     if should_back_off { MAX_RETRY_DELAY.min(self.retry_delay * 2) } else { RETRY_DELAY };
-                self.contact = Contact::Silent;
+                self.status = ServerStatus::Unresponsive;
                 self.schedule_next(env, now, self.retry_delay);
             }
-            // The server rate-limits plain Binding requests per source address, but it still
-            // responds to authenticated ones.
-            State::InFlight { retransmit_at, is_plain: true, .. } if retransmit_at <= now => {
+            // The server rate-limits unauthenticated requests per source address, so retry with an
+            // authenticated one.
+            State::InFlight { retransmit_at, is_unauthenticated: true, .. } if retransmit_at <= now => {
                 self.send_request(env, now, false);
             }
-            State::InFlight { id, sent, retransmit_at, .. } if retransmit_at <= now => {
-                self.transmit(env, now, id, sent);
+            State::InFlight { id, attempts, retransmit_at, .. } if retransmit_at <= now => {
+                self.transmit(env, now, id, attempts);
             }
             State::Idle { .. } | State::InFlight { .. } => {}
         }
     }
 
     /// Handles a datagram from the server if it is a response to the request in flight.
-    pub(crate) fn handle(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) -> Handled {
-        let State::InFlight { id, is_plain, .. } = self.state else { return Handled::Foreign };
+    pub(crate) fn handle(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) -> Disposition {
+        let State::InFlight { id, is_unauthenticated, .. } = self.state else { return Disposition::Ignored };
         if datagram.id() != id {
-            return Handled::Foreign;
+            return Disposition::Ignored;
         }
 
-        self.contact = Contact::Responsive;
+        self.status = ServerStatus::Responsive;
 
         match (datagram.class(), datagram.error_code()) {
-            (Class::Success, _) if is_plain => {
+            (Class::Success, _) if is_unauthenticated => {
                 if self.mapped().is_none_or(|known| datagram.mapped() == Some(known)) {
                     return self.handle_success(env, now, datagram);
                 }
 
-                // A plain response can be forged, so confirm the change with an authenticated
-                // request.
+                // An unauthenticated response can be forged, so confirm the change with an
+                // authenticated request.
                 self.is_nonce_stale = true;
                 self.send_request(env, now, false);
             }
@@ -248,41 +250,41 @@ impl Observer {
                     return self.handle_success(env, now, datagram);
                 }
             }
-            // These codes are "Unauthenticated" and "Stale Nonce".
+            // 401 (Unauthenticated) or 438 (Stale Nonce).
             (Class::Error, Some(401 | 438)) => self.handle_challenge(env, now, datagram),
             (Class::Error, _) => self.schedule_next(env, now, RETRY_DELAY),
-            (Class::Request | Class::Indication, _) => return Handled::Foreign,
+            (Class::Request | Class::Indication, _) => return Disposition::Ignored,
         }
 
-        Handled::Consumed
+        Disposition::Consumed
     }
 
     /// Records the mapping from an accepted response and schedules the next refresh.
-    fn handle_success(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) -> Handled {
-        let handled = self.update_mapping(env, now, datagram.mapped());
+    fn handle_success(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) -> Disposition {
+        let disposition = self.update_mapping(env, now, datagram.mapped());
 
-        // Read the interval afterward, because the update may have adjusted it.
+        // Updating the mapping can change the keepalive interval, so read the interval last.
         let interval = env.keepalive.interval();
         self.schedule_next(env, now, interval);
 
-        handled
+        disposition
     }
 
     /// Stores the mapped address and tells the keepalive timer whether the previous mapping
     /// survived the idle period.
-    fn update_mapping(&mut self, env: &mut Env, now: Instant, mapped: Option<SocketAddr>) -> Handled {
-        let Some(mapped) = mapped else { return Handled::Consumed };
+    fn update_mapping(&mut self, env: &mut Env, now: Instant, mapped: Option<SocketAddr>) -> Disposition {
+        let Some(mapped) = mapped else { return Disposition::Consumed };
         let Some((previous, confirmed_at)) = self.mapped.replace((mapped, now)) else {
-            return Handled::Consumed;
+            return Disposition::Consumed;
         };
 
         let idle_time = now.saturating_duration_since(confirmed_at);
         if previous == mapped {
-            env.keepalive.held_for(idle_time);
-            Handled::Consumed
+            env.keepalive.on_mapping_survived(idle_time);
+            Disposition::Consumed
         } else {
-            env.keepalive.moved_after(idle_time);
-            Handled::Moved
+            env.keepalive.on_mapping_changed(idle_time);
+            Disposition::MappingChanged
         }
     }
 
@@ -302,20 +304,21 @@ impl Observer {
     }
 
     /// Starts a new Binding transaction.
-    fn send_request(&mut self, env: &mut Env, now: Instant, is_plain: bool) {
+    fn send_request(&mut self, env: &mut Env, now: Instant, is_unauthenticated: bool) {
         let id = env.transaction_id();
 
-        if is_plain {
+        if is_unauthenticated {
             env.transmit_main(now, self.server, stun::binding(id));
-            self.state = State::InFlight { id, sent: 1, retransmit_at: now + FIRST_RTO, is_plain };
+            self.state =
+                State::InFlight { id, attempts: 1, retransmit_at: now + FIRST_RTO, is_unauthenticated };
         } else {
             self.transmit(env, now, id, 0);
         }
     }
 
-    /// Sends or retransmits a request that carries the username or full credential. `sent` is the
-    /// number of earlier transmissions.
-    fn transmit(&mut self, env: &mut Env, now: Instant, id: TransactionId, sent: u32) {
+    /// Sends or retransmits a request that carries the username or full credential. `attempts` is
+    /// the number of earlier transmissions.
+    fn transmit(&mut self, env: &mut Env, now: Instant, id: TransactionId, attempts: u32) {
         let payload = match &self.credential {
             Some(credential) if !self.is_nonce_stale => stun::binding_authenticated(id, credential),
             // Sending only the username prompts the server to issue a challenge.
@@ -323,9 +326,9 @@ impl Observer {
         };
         env.transmit_main(now, self.server, payload);
 
-        let timeout = if sent == 0 { FIRST_RTO } else { MAX_RTO };
+        let timeout = if attempts == 0 { FIRST_RTO } else { MAX_RTO };
         let retransmit_at = now + timeout;
-        self.state = State::InFlight { id, sent: sent + 1, retransmit_at, is_plain: false };
+        self.state = State::InFlight { id, attempts: attempts + 1, retransmit_at, is_unauthenticated: false };
     }
 
     /// Schedules the next request for approximately `delay` from now.
@@ -333,14 +336,14 @@ impl Observer {
         // Send up to 10% early so that nodes that joined together do not stay synchronized. An idle
         // node aligns the request with its other keepalives instead.
         let jittered = now + delay - scale(delay / 10, env.rng.next_u32());
-        let mut until = env.keepalive.beat_for(now + delay).unwrap_or(jittered);
+        let mut until = env.keepalive.aligned_time(now + delay).unwrap_or(jittered);
 
-        // Refresh just before a peer's next connectivity check. If that would be too soon after
-        // this request, skip it; the next refresh can be aligned with the check after that.
-        if let Some(before_check) = self.before_check.take()
-            && before_check > now + delay / 4
+        // Refresh just before a peer's next connectivity check, unless that would put two refreshes
+        // too close together. A later refresh can be aligned with a later check.
+        if let Some(refresh_deadline) = self.refresh_deadline.take()
+            && refresh_deadline > now + delay / 4
         {
-            until = until.min(before_check);
+            until = until.min(refresh_deadline);
         }
 
         self.state = State::Idle { until };

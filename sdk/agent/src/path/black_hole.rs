@@ -3,9 +3,10 @@
 //! Some tunnels and packet filters behave this way. An affected pair is ranked last until a large
 //! packet gets through again.
 //!
-//! Pairs are tested with probes, which are checks padded to QUIC's minimum packet size. If a probe
-//! gets no response, a normal check follows. The probe only counts as dropped if that check
-//! succeeds, so a slow or dead path is not mistaken for a black hole.
+//! Pairs are tested with probes: connectivity checks padded to QUIC's minimum packet size. If a
+//! probe gets no response, the node sends an unpadded check. If that check succeeds, the probe
+//! counts as dropped. This extra step keeps a slow or dead path from being mistaken for a black
+//! hole.
 //!
 //! Probes cannot detect a firewall that blocks QUIC specifically or throttles UDP. The driver
 //! detects and reports that kind of loss. The path then avoids UDP entirely for a while, because
@@ -114,13 +115,13 @@ impl PathAgent {
     }
 
     /// Goes on with the test after the answer to any check.
-    pub(super) fn judge_size(&mut self, now: Instant, cx: &mut Context<'_>, answered: &SentCheck) {
+    pub(super) fn advance_size_test(&mut self, now: Instant, cx: &mut Context<'_>, answered: &SentCheck) {
         let running = self.detector.test.filter(|test| test.pair == answered.to && !test.has_passed);
         if answered.is_padded {
             self.detector.test =
                 running.map(|test| SizeTest { has_passed: true, ..test }).or(self.detector.test);
             let change = self.pairs.set_drops_long_packets(now, answered.to, false);
-            return self.changed(cx, change);
+            return self.report_change(cx, change);
         }
         let Some(test) = running.filter(|test| answered.at > test.probed_at) else { return };
         if test.dropped + 1 < MAX_DROPPED {
@@ -156,21 +157,21 @@ impl PathAgent {
     pub(super) fn set_avoids_udp(&mut self, cx: &mut Context<'_>, avoids_udp: bool) {
         self.detector.test = None;
         let change = self.pairs.set_avoids_udp(avoids_udp);
-        self.changed(cx, change);
+        self.report_change(cx, change);
     }
 
     fn avoid(&mut self, now: Instant, cx: &mut Context<'_>, pair: CandidatePair) {
         self.detector.test = None;
         self.detector.recovery_at = Some(now + RECOVERY_INTERVAL);
         let change = self.pairs.set_drops_long_packets(now, pair, true);
-        self.changed(cx, change);
+        self.report_change(cx, change);
         self.test_size(now, cx, true);
     }
 
     pub(super) fn ask_for_relayed_pairs(&mut self, now: Instant, cx: &Context<'_>) {
         if cx.allocations.can_relay() {
             // A ticket checks relayed pairs only while data waits.
-            self.pairs.busy(now);
+            self.pairs.mark_busy(now);
             self.push(Output::Allocate);
             self.push(Output::Introduce(Reason::Roam));
         }
@@ -185,7 +186,7 @@ impl PathAgent {
         }
         if self.is_open() && self.detector.reported != self.black_hole() {
             self.detector.reported = self.black_hole();
-            self.pairs.busy(now);
+            self.pairs.mark_busy(now);
             self.push(Output::BlackHole(self.black_hole()));
             // The shell explains the path anew, even if it stays.
             self.push(Output::Path(self.path()));

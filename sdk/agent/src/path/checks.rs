@@ -1,7 +1,8 @@
 //! Sends connectivity checks, responds to the peer's checks, and verifies responses.
 //!
-//! A check is a STUN Binding request authenticated with a key from the ticket the nodes received
-//! when they were introduced. Replayed checks and unexpected responses are counted and dropped.
+//! A connectivity check is an authenticated STUN Binding request. The key comes from the *ticket*
+//! that the nodes receive when they are introduced. Replayed checks and unexpected responses are
+//! counted and dropped.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -93,8 +94,8 @@ impl PathAgent {
         self.send_unpaced(now, cx, ticket, flow.pair, ttl);
     }
 
-    /// Sends a check with a low TTL, which opens this node's NAT but expires before it reaches the
-    /// peer's NAT.
+    /// Sends a low-TTL check, which creates a mapping on this node's NAT but expires before
+    /// reaching the peer's NAT.
     pub(super) fn send_opener(
         &mut self,
         now: Instant,
@@ -118,10 +119,10 @@ impl PathAgent {
         ticket: TicketId,
         check: &Datagram<'_>,
     ) {
-        self.keys.note_names(check);
+        self.keys.record_username_format(check);
 
         if cx.allocations.is_retiring(pair.base) {
-            // Not responding makes the peer move away from an allocation that is being replaced.
+            // This allocation is being replaced. Ignore the check so that the peer stops using it.
             return;
         }
         if !self.keys.is_new(check.id()) {
@@ -131,9 +132,9 @@ impl PathAgent {
 
         if let Base::Carrier(_) = pair.base {
             // This check came through a third peer. Accept data on that route, but do not start
-            // sending on it: each node chooses its own detours.
+            // sending on it: each node chooses its own outbound route.
             if self.pairs.accept_from(pair) {
-                self.push(Output::Hear(pair));
+                self.push(Output::AcceptFrom(pair));
             }
             return self.send_check_response(cx, pair, ticket, check);
         }
@@ -145,10 +146,10 @@ impl PathAgent {
         let is_direct = self.pairs.kind_of(pair) == PathKind::Direct;
 
         let change = self.pairs.set_peer_avoidance(pair, check.avoidance());
-        self.changed(cx, change);
+        self.report_change(cx, change);
 
-        let is_wanted =
-            self.pairs.wants(now, pair) && (is_direct || !self.pairs.has_left(cx.allocations.via(pair)));
+        let is_wanted = self.pairs.should_check(now, pair)
+            && (is_direct || !self.pairs.has_left(cx.allocations.via(pair)));
         let is_selected = self.pairs.selected() == Some(pair);
 
         // A passive node has not sent anything with this ticket, so the check may be unsolicited.
@@ -157,20 +158,20 @@ impl PathAgent {
             self.push(Output::Unsolicited { ticket, from: pair.remote.ip() });
         }
         if self.pairs.accept_from(pair) && cx.is_ready(pair) {
-            self.push(Output::Hear(pair));
+            self.push(Output::AcceptFrom(pair));
         }
         self.push(Output::Bind(pair));
 
-        // Send the triggered check before the response. Unless packets are reordered, the peer then
-        // responds to that check before it sends any data, so the pair is already valid here when
-        // the data arrives.
+        // Send the triggered check before the response. The peer will then respond to the triggered
+        // check before sending any data. Barring packet reordering, the pair is already valid on
+        // this side when the data arrives.
         if let Some(punch) = self.tickets.get_mut(&ticket) {
             punch.trigger(now, pair);
             self.run_ticket(now, cx, ticket);
         } else if is_wanted {
             // If this check is rate-limited or lost, the peer's next check triggers another one.
             let _ = self.send_check(now, cx, ticket, pair);
-            self.validate_having_heard(now, cx, pair);
+            self.validate_after_peer_check(now, cx, pair);
         } else if is_direct && !is_selected && self.black_hole().is_none() {
             // The peer may have moved back to a previous address. Checks on relayed pairs do not
             // indicate this, because the peer sends those periodically anyway.
@@ -178,7 +179,7 @@ impl PathAgent {
         }
 
         self.pairs.on_peer_check(now, pair, cx.keepalive);
-        self.push(Output::KeptAlive);
+        self.push(Output::MappingRefreshed);
         self.send_check_response(cx, pair, ticket, check);
     }
 
@@ -220,12 +221,12 @@ impl PathAgent {
 
         let rtt = now.saturating_duration_since(sent.at);
         if let Base::Carrier(carrier) = pair.base {
-            return self.carrier_answered(now, carrier, rtt);
+            return self.on_carrier_response(now, carrier, rtt);
         }
 
         self.push(Output::Bind(pair));
         let since = self.record_ticket_success(now, cx, &sent);
-        self.keys.note_names(response);
+        self.keys.record_username_format(response);
 
         let confirmation = CheckResponse {
             pair,
@@ -238,21 +239,20 @@ impl PathAgent {
             random: cx.rng.next_u32(),
         };
 
-        // If another pair is a black hole, a new direct pair must also get a full-size probe
-        // through.
+        // If another pair is a black hole, a new direct pair must also pass a full-size probe.
         if self.pairs.is_suspect(pair) && !sent.is_padded {
             self.send_probe(now, cx, pair);
         }
 
-        let change = self.pairs.answered(now, &confirmation, now.saturating_duration_since(since));
+        let change = self.pairs.on_response(now, &confirmation, now.saturating_duration_since(since));
         if self.pairs.is_valid(pair) {
             self.keys.set_proven(sent.ticket);
         }
         let has_new_mapping = self.pairs.update_reflexive_addr(pair, response.mapped());
 
-        self.changed(cx, change);
-        self.pair_answered(cx, pair);
-        self.push(Output::KeptAlive);
+        self.report_change(cx, change);
+        self.on_pair_response(cx, pair);
+        self.push(Output::MappingRefreshed);
         if has_new_mapping {
             // This node's NAT has changed its mapping, but the peer's NAT still accepted the check.
             // The rest of the agent has not noticed the change yet.
@@ -260,7 +260,7 @@ impl PathAgent {
         }
         self.push(Output::Reached);
 
-        self.judge_size(now, cx, &sent);
+        self.advance_size_test(now, cx, &sent);
     }
 
     /// Records a successful check in its ticket and reports the ticket's first direct pair.

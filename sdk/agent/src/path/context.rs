@@ -1,4 +1,4 @@
-//! State shared by all of a node's paths, plus what they need to know about the node itself.
+//! State shared by all of a node's paths, including information about the node itself.
 //!
 //! The agent owns this context and passes it in on each call.
 

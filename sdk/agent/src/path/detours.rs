@@ -1,13 +1,13 @@
 //! Routes traffic to a peer through a third peer when that is faster than the selected candidate
 //! pair.
 //!
-//! The route between two sites can be slow even though a third site has fast routes to both. A peer
-//! at the third site, called the *carrier*, can then forward the datagrams. Each such route is
-//! checked like a candidate pair, and the response returns along the same route.
+//! The route between two locations can be slow even though a third location has fast routes to
+//! both. A peer at the third location, called the *carrier*, can then forward the datagrams. Each
+//! such route is checked like a candidate pair, and the response returns along the same route.
 //!
-//! Once a route has been faster for long enough, it is used as a *detour*. The detour is abandoned
-//! as soon as it stops responding or is no longer faster. Switching back costs nothing, because the
-//! selected pair is kept alive throughout.
+//! Once an indirect route has been consistently faster, traffic switches to it. A route used this
+//! way is called a *detour*. The detour is abandoned as soon as it stops responding or is no longer
+//! faster. Switching back costs nothing, because the selected pair is kept alive throughout.
 
 use std::time::{Duration, Instant};
 
@@ -130,7 +130,7 @@ impl Detours {
             self.taken = self.taken.filter(|_| usual < own_trip);
             return;
         }
-        let is_quicker = is_worth_it(usual, in_use) && is_worth_it(usual, own_trip);
+        let is_quicker = is_worth_switching(usual, in_use) && is_worth_switching(usual, own_trip);
         route.quicker_since = route.quicker_since.or(Some(now)).filter(|_| is_quicker);
         if route.quicker_since.is_some_and(|since| now >= since + self.after) {
             route.due = now + ACTIVE_CHECK_INTERVAL;
@@ -141,7 +141,7 @@ impl Detours {
 }
 
 /// True if a route is quicker by so much that it should be taken, if that lasts.
-pub(super) fn is_worth_it(trip: Duration, instead_of: Duration) -> bool {
+pub(super) fn is_worth_switching(trip: Duration, instead_of: Duration) -> bool {
     let gain = instead_of.saturating_sub(trip);
     gain >= MIN_GAIN && gain > CLEAR_GAIN.min(instead_of / 10)
 }
@@ -180,7 +180,7 @@ impl PathAgent {
     }
 
     /// A check was answered that went through this peer.
-    pub(super) fn carrier_answered(&mut self, now: Instant, carrier: NodeId, trip: Duration) {
+    pub(super) fn on_carrier_response(&mut self, now: Instant, carrier: NodeId, trip: Duration) {
         if let Some(own_trip) = self.pairs.smoothed_rtt() {
             self.detour_by(|detours| detours.answered(now, carrier, trip, own_trip));
         }

@@ -1,10 +1,10 @@
-//! Schedules the port guesses that a hole punching plan ([`super::plan`]) calls for: which socket
-//! sends to which port, and when.
+//! Schedules port guessing for a hole punching plan ([`super::plan`]): which socket sends to which
+//! port, and when.
 //!
-//! A guess is an ordinary connectivity check, sent to a port at which the peer has not been
-//! observed. Guesses are sent at a constant rate to a single observed IP address, within the port
-//! range the server specified when it introduced the nodes. Ports are visited in a seeded
-//! pseudorandom order that covers every port before repeating any.
+//! A guess is an ordinary connectivity check, sent to a port that the peer's NAT may have assigned
+//! but that the server has not observed. Guesses are sent at a constant rate to a single observed
+//! IP address, within the port range the server specified when it introduced the nodes. Ports are
+//! visited in a seeded pseudorandom order that covers every port before repeating any.
 //!
 //! This module only computes the schedule. The driver owns the sockets, and [`super::checks`] sends
 //! the packets.

@@ -1,11 +1,11 @@
-//! Authenticates connectivity checks between two nodes, using the per-direction keys in the ticket
-//! they received when they were introduced.
+//! Authenticates connectivity checks between two nodes. The keys, one for each direction, come from
+//! the *ticket* that the nodes receive when they are introduced.
 //!
 //! The USERNAME attribute of a check contains both node IDs (`to:from`), which account for more
 //! than half of the packet. To save space, a node advertises support for a short form in its checks
 //! and responses. Its peer then sends only a prefix of the sender's ID. That is sufficient, because
-//! the key identifies the receiver and authenticates the sender. Nodes that do not advertise
-//! support receive the long form.
+//! the key identifies the receiver and authenticates the sender. Checks sent to nodes that do not
+//! advertise support use the long form.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -70,7 +70,7 @@ impl Keys {
     }
 
     /// The peer's authenticated check or answer may say that short names would do. One that uses them says so too.
-    pub(super) fn note_names(&mut self, datagram: &Datagram<'_>) {
+    pub(super) fn record_username_format(&mut self, datagram: &Datagram<'_>) {
         let is_short = datagram.username().is_some_and(|name| !name.contains(':'));
         self.takes_short_names |= is_short || datagram.takes_short_names();
     }

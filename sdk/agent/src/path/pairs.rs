@@ -3,15 +3,15 @@
 //! A pair becomes valid when this node sends a connectivity check on it and gets a response. The
 //! response must be authenticated with the peer's key and come from the address the check was sent
 //! to. Periodic consent checks (RFC 7675) then keep the pair valid. If they go unanswered, the peer
-//! is gone or no longer wants traffic from this node, and the pair must not be used.
+//! is unreachable or has withdrawn its consent, and the pair must not be used.
 //!
 //! Selection applies these preferences in order:
 //!
 //! 1. A responsive pair over an unresponsive one.
-//! 2. A pair that neither node [avoids](avoidance).
+//! 2. A pair that neither node has [deprioritized](avoidance).
 //! 3. A direct pair over a relayed one.
-//! 4. Among relayed pairs, the relay the server ranks higher. After that, a pair that passes
-//!    through one allocation over a pair that passes through two.
+//! 4. Among relayed pairs, the one on the server's preferred relay. If that is a tie, a pair that
+//!    uses one relay allocation wins over a pair that uses two.
 //! 5. The lowest round-trip time (RTT). A small improvement only changes the selection if it
 //!    persists.
 
@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
 
-use super::detours::is_worth_it;
+use super::detours::is_worth_switching;
 use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
 use crate::small::{SmallMap, SmallTimers};
 use crate::stun::Avoidance;
@@ -38,16 +38,18 @@ pub(super) use standby::Via;
 const CONSENT_INTERVAL: Duration = Duration::from_secs(5);
 /// The interval between consent checks while a check is unanswered.
 const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The number of consecutive unanswered checks after which a pair is dropped. This takes at most 5
-/// s. With 25% loss in each direction, this happens by chance once every few hours.
+/// The number of consecutive unanswered checks after which a pair is dropped. Reaching this limit
+/// takes at most five seconds. With 25% loss in each direction, a false positive occurs once every
+/// few hours.
 const MAX_UNANSWERED: u32 = 10;
 /// The number of consecutive unanswered checks after which another pair is selected if possible.
-/// This takes at most 2 s. The unresponsive pair continues to be checked. With 25% loss in each
-/// direction, this happens by chance every few minutes and lasts until the next response.
-pub(super) const DOUBTFUL_UNANSWERED: u32 = 4;
+/// Reaching this limit takes at most two seconds, and the unresponsive pair continues to be
+/// checked. With 25% loss in each direction, a false positive occurs every few minutes and is
+/// corrected by the next response.
+pub(super) const FAILOVER_THRESHOLD: u32 = 4;
 /// The number of consecutive unanswered checks after which the node tests whether its own NAT
 /// mapping has changed.
-pub(super) const SUSPICIOUS_UNANSWERED: u32 = 2;
+pub(super) const MAPPING_CHECK_THRESHOLD: u32 = 2;
 /// How long the path counts as busy after the driver reports that data is flowing.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long relayed pairs are kept as a fallback after a direct pair is selected. Most direct pairs
@@ -70,7 +72,7 @@ const MAX_INBOUND_PAIRS: usize = 16;
 /// Another pair is selected immediately if it improves the RTT by more than this amount and by more
 /// than 25%.
 const CLEAR_RTT_GAIN: Duration = Duration::from_millis(5);
-/// How long a pair has to stay slightly faster (see [`is_worth_it`]) before it is selected.
+/// How long a pair has to stay slightly faster (see [`is_worth_switching`]) before it is selected.
 const MIN_STEADY_TIME: Duration = Duration::from_secs(60);
 /// A penalty added to the RTT of IPv4 pairs so that IPv6 wins a near tie.
 const IPV4_HANDICAP: Duration = Duration::from_millis(1);
@@ -86,14 +88,14 @@ const EARLY_SAMPLES: u8 = 5;
 
 /// The state of a valid pair.
 #[derive(Debug)]
-struct Valid {
+struct ValidPair {
     kind: PathKind,
     /// Whether the pair uses an allocation on both ends. Such a pair doubles the relaying work, and
     /// breaks when either node rejoins.
     is_double_relayed: bool,
     via: Via,
     /// The index of the pair's relay in the server's list of chosen relays.
-    place: usize,
+    relay_rank: usize,
     /// The smoothed RTT.
     smoothed: Duration,
     latest_rtt: Duration,
@@ -113,7 +115,7 @@ struct Valid {
     peer_avoidance: Option<Avoidance>,
 }
 
-impl Valid {
+impl ValidPair {
     fn record_rtt(&mut self, rtt: Duration) {
         let is_early_minimum = self.rtt_samples < EARLY_SAMPLES && rtt < self.smoothed;
 
@@ -124,8 +126,8 @@ impl Valid {
 
     /// Returns the sort key that orders pairs before their RTTs are compared. Lower is better.
     fn rank(&self) -> (bool, Penalty, PathKind, usize, bool) {
-        let is_unresponsive = self.unanswered >= DOUBTFUL_UNANSWERED;
-        (is_unresponsive, self.penalty(), self.kind, self.place, self.is_double_relayed)
+        let is_unresponsive = self.unanswered >= FAILOVER_THRESHOLD;
+        (is_unresponsive, self.penalty(), self.kind, self.relay_rank, self.is_double_relayed)
     }
 }
 
@@ -163,7 +165,7 @@ pub(super) struct Pairs {
     has_lower_id: bool,
     /// Whether data was lost over UDP, in which case only pairs over a stream are trusted.
     avoids_udp: bool,
-    valid: SmallMap<CandidatePair, Valid>,
+    valid: SmallMap<CandidatePair, ValidPair>,
     selected: Option<CandidatePair>,
     /// The path that was last reported to the owner.
     reported: Option<Path>,
@@ -171,7 +173,7 @@ pub(super) struct Pairs {
     elapsed: Duration,
     /// When the path became direct, if it still is.
     direct_since: Option<Instant>,
-    /// When the driver's last report that data is flowing expires.
+    /// When the path stops counting as busy, unless the driver reports more traffic.
     busy_until: Option<Instant>,
     /// The peer's relayed addresses, oldest first.
     relays: Vec<SocketAddr>,
@@ -267,7 +269,7 @@ impl Pairs {
 
     /// Returns whether a pair is worth checking and not yet valid. Relayed pairs are no longer
     /// checked once the direct path is stable.
-    pub(super) fn wants(&self, now: Instant, pair: CandidatePair) -> bool {
+    pub(super) fn should_check(&self, now: Instant, pair: CandidatePair) -> bool {
         !self.is_valid(pair) && (self.kind_of(pair) == PathKind::Direct || !self.is_direct_stable(now))
     }
 
@@ -306,12 +308,17 @@ impl Pairs {
         !std::mem::take(&mut self.inbound).is_empty()
     }
 
-    /// Handles a verified check response. Marks the pair as valid, schedules its next consent
-    /// check, and updates the selection.
+    /// Handles a verified check response. Marks the pair as valid, schedules its next consent check
+    /// and updates the selection.
     ///
     /// `elapsed` is the connection setup time. It is only recorded for the first pair, and for the
     /// first direct pair of a relayed path.
-    pub(super) fn answered(&mut self, now: Instant, response: &CheckResponse, elapsed: Duration) -> Change {
+    pub(super) fn on_response(
+        &mut self,
+        now: Instant,
+        response: &CheckResponse,
+        elapsed: Duration,
+    ) -> Change {
         let pair = response.pair;
         let kind = self.kind_of(pair);
         if !self.is_valid(pair) && !self.make_room(kind) {
@@ -345,11 +352,11 @@ impl Pairs {
         let pair = response.pair;
         let is_double_relayed = matches!(pair.base, Base::Relay(_)) && self.relays.contains(&pair.remote);
 
-        let initial = Valid {
+        let initial = ValidPair {
             kind,
             is_double_relayed,
             via: Via::default(),
-            place: 0,
+            relay_rank: 0,
             smoothed: response.rtt,
             latest_rtt: response.rtt,
             rtt_samples: 0,
@@ -369,7 +376,7 @@ impl Pairs {
         valid.is_double_relayed = is_double_relayed;
         if kind == PathKind::Relayed {
             valid.via = response.via.or(valid.via);
-            valid.place = valid.via.place(&self.chosen);
+            valid.relay_rank = valid.via.relay_rank(&self.chosen);
         }
 
         valid.is_ready |= response.is_ready;
@@ -399,7 +406,8 @@ impl Pairs {
 
         let Some(valid) = self.valid.get_mut(&pair) else { return };
         let rtt = valid.smoothed + handicap(&pair).saturating_sub(handicap(&selected));
-        let is_faster = valid.is_ready && valid.rank() == current_rank && is_worth_it(rtt, current_rtt);
+        let is_faster =
+            valid.is_ready && valid.rank() == current_rank && is_worth_switching(rtt, current_rtt);
         if !is_faster {
             valid.faster_since = None;
             return;
@@ -429,7 +437,7 @@ impl Pairs {
     }
 
     /// Records that data is flowing and switches consent checks to the rate that RFC 7675 requires.
-    pub(super) fn busy(&mut self, now: Instant) {
+    pub(super) fn mark_busy(&mut self, now: Instant) {
         self.busy_until = Some(now + BUSY_TIMEOUT);
 
         let latest = now + CONSENT_INTERVAL;
@@ -456,7 +464,7 @@ impl Pairs {
     }
 
     /// Schedules an immediate check of the selected pair, unless one is already outstanding.
-    pub(super) fn unheard(&mut self, now: Instant) {
+    pub(super) fn check_selected_if_responsive(&mut self, now: Instant) {
         let Some(pair) = self.selected else { return };
 
         if self.valid.get(&pair).is_some_and(|valid| valid.unanswered == 0) {
@@ -514,7 +522,7 @@ impl Pairs {
     }
 
     /// Marks a pair as ready to carry data and updates the selection.
-    pub(super) fn ready(&mut self, pair: CandidatePair) -> Change {
+    pub(super) fn mark_ready(&mut self, pair: CandidatePair) -> Change {
         if let Some(valid) = self.valid.get_mut(&pair) {
             valid.is_ready = true;
         }
@@ -548,7 +556,7 @@ impl Pairs {
             valid.unanswered += 1;
             let unanswered = valid.unanswered;
             self.consent.set(pair, Some(now + CONSENT_RETRY_INTERVAL));
-            self.doubt_relay(now, pair);
+            self.on_relay_check_due(now, pair);
 
             return Some((pair, unanswered));
         }
@@ -582,7 +590,7 @@ impl Pairs {
         let mut working = self.valid.iter().filter(|(_, other)| other.is_ready && other.unanswered == 0);
         working.any(|(other_pair, other)| {
             if valid.is_double_relayed {
-                other.place == valid.place && other.rank() < valid.rank()
+                other.relay_rank == valid.relay_rank && other.rank() < valid.rank()
             } else {
                 other.rank() == valid.rank() && is_via_lower_node(&pair) && !is_via_lower_node(other_pair)
             }
@@ -658,12 +666,12 @@ impl Pairs {
 
     /// Returns whether a valid pair uses this allocation and no other pair could replace it.
     pub(super) fn depends_on(&self, id: AllocationId) -> bool {
-        let is_replacement = |(pair, valid): (&CandidatePair, &Valid)| {
+        let is_replacement = |(pair, valid): (&CandidatePair, &ValidPair)| {
             pair.base != Base::Relay(id)
-                && self.may_succeed(id, *pair, valid)
+                && self.can_replace(id, *pair, valid)
                 && valid.is_ready
                 && valid.black_hole().is_none()
-                && valid.unanswered < DOUBTFUL_UNANSWERED
+                && valid.unanswered < FAILOVER_THRESHOLD
         };
 
         self.uses_allocation(id) && !self.valid.iter().any(is_replacement)
@@ -672,7 +680,7 @@ impl Pairs {
     /// Returns whether a pair has so many unanswered checks that an additional one would reveal
     /// nothing new.
     pub(super) fn is_silent(&self, pair: CandidatePair) -> bool {
-        self.valid.get(&pair).is_some_and(|valid| valid.unanswered >= SUSPICIOUS_UNANSWERED)
+        self.valid.get(&pair).is_some_and(|valid| valid.unanswered >= MAPPING_CHECK_THRESHOLD)
     }
 
     /// Drops the pairs for which `keep` returns `false`, and updates the selection.
@@ -691,8 +699,8 @@ fn smooth(smoothed: Duration, sample: Duration) -> Duration {
 /// Returns whether the best pair should replace the current one immediately. RTTs are only compared
 /// between pairs of the same rank.
 fn should_switch(
-    (best, best_valid): (&CandidatePair, &Valid),
-    (current, current_valid): (&CandidatePair, &Valid),
+    (best, best_valid): (&CandidatePair, &ValidPair),
+    (current, current_valid): (&CandidatePair, &ValidPair),
 ) -> bool {
     if best_valid.rank() != current_valid.rank() || !current_valid.is_ready {
         return true;
@@ -710,13 +718,12 @@ fn handicap(pair: &CandidatePair) -> Duration {
     family + scope
 }
 
-fn is_clearly_faster(best: &Valid, current: &Valid) -> bool {
+fn is_clearly_faster(best: &ValidPair, current: &ValidPair) -> bool {
     best.smoothed + CLEAR_RTT_GAIN < current.smoothed && best.smoothed < current.smoothed * 3 / 4
 }
 
-/// Returns whether a path differs enough from the last reported one to be reported. That is the
-/// case if its pair or kind has changed, or its RTT has changed by more than 20% and more than 1
-/// ms.
+/// Returns whether a path differs enough from the last reported one to be reported. A new pair or
+/// kind is always reported. An RTT change is reported if it exceeds both 20% and 1 ms.
 fn is_worth_reporting(reported: &Path, path: &Path) -> bool {
     let rtt_change = reported.rtt.abs_diff(path.rtt);
     let threshold = (reported.rtt / 5).max(Duration::from_millis(1));

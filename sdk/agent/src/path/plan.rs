@@ -2,26 +2,26 @@
 //!
 //! A node with an endpoint-independent mapping can be reached at the address the server observed. A
 //! node behind a symmetric NAT, however, sends to its peer from a port the server has never seen.
-//! If the peer's NAT filters by port, the peer has to guess that port before any packets get
-//! through. Whether guessing is feasible depends on how the NAT allocates ports. When it is not,
-//! the nodes use a relay rather than waste time guessing.
+//! If the peer's NAT filters by port, no packets get through until the peer has guessed the new
+//! port. Whether guessing is feasible depends on how the NAT allocates ports. If guessing is
+//! unlikely to succeed, the nodes use a relay instead.
 //!
 //! Both nodes receive the same two NAT behaviors, so they arrive at complementary plans without
-//! further coordination. This module only chooses the plan, and [`super::guesses`] carries it out.
+//! further coordination. This module only chooses the plan; [`super::guesses`] carries it out.
 
 use std::fmt;
 
 use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior};
 
-/// The number of sockets that a node opens if its NAT assigns random ports. With [`GUESSED_PORTS`]
+/// The number of sockets to open if the local NAT assigns random ports. With [`GUESSED_PORTS`]
 /// guesses among all 64,512 ports, the peer hits one of them with a probability of 99.99%.
 const SOCKETS_RANDOM: u16 = 512;
-/// The number of sockets that a node opens if its NAT assigns ports from a block. One would be
-/// enough, but more sockets give the peer a hit sooner: with 32 of 1,024 ports open, the first 140
-/// guesses hit one with a probability of 99%.
+/// The number of sockets to open if the local NAT assigns ports from a block. One would be enough,
+/// but more sockets give the peer a hit sooner: with 32 of 1,024 ports open, the first 140 guesses
+/// hit one with a probability of 99%.
 const SOCKETS_BLOCK: u16 = 32;
-/// The number of sockets that a node opens if its NAT assigns ports sequentially. One would be
-/// enough without packet loss.
+/// The number of sockets to open if the local NAT assigns ports sequentially. One would be enough
+/// without packet loss.
 const SOCKETS_SEQUENCE: u16 = 8;
 /// The maximum number of distinct ports to guess per ticket.
 pub(super) const GUESSED_PORTS: u16 = meetpoint_proto::wire::MAX_GUESSED_PORTS;
@@ -32,11 +32,11 @@ const GUESSED_SEQUENCE_PORTS: u16 = 128;
 /// port that the peer's NAT is expected to assign to the middle socket.
 const SOCKETS_CROSS: u16 = 64;
 /// The number of sockets that each node opens if both NATs assign ports from a block. This creates
-/// 3,600 flows per node, and 1,774 are enough for a match with a probability of 95%.
+/// 3,600 flows per node, well above the 1,774 needed for a 95% chance of a match.
 const SOCKETS_TWO_BLOCKS: u16 = 3;
-/// The number of sockets that a node opens if its NAT assigns ports from a block and the peer's NAT
-/// is sequential. The peer creates one flow per guessed port, and this node's 6,000 flows match one
-/// of those 1,200 with a probability of 99%.
+/// The number of sockets to open if the local NAT assigns ports from a block and the peer's NAT is
+/// sequential. The peer creates 1,200 flows, one per guessed port. This node's 6,000 flows have a
+/// 99% chance of matching one of them.
 const SOCKETS_BLOCK_TO_SEQUENCE: u16 = 5;
 
 /// What a node does during hole punching, in addition to checking the peer's candidates.
@@ -92,8 +92,7 @@ impl fmt::Display for Forbidden {
                  predicted"
             }
             Self::TooFewPorts => {
-                "both NATs are symmetric, and one would exhaust its port block before the right port \
-                 could be guessed"
+                "both NATs are symmetric, and one has too few ports available for hole punching"
             }
         })
     }
@@ -102,13 +101,17 @@ impl fmt::Display for Forbidden {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Checks => f.write_str("send connectivity checks to the peer's candidates"),
+            Self::Checks => f.write_str("strategy: send connectivity checks to the peer's addresses"),
             Self::Spread { sockets } => {
-                write!(f, "open {sockets} sockets and let the peer guess their ports")
+                write!(f, "strategy: open {sockets} sockets and let the peer guess their external ports")
             }
-            Self::Guess { ports } => write!(f, "probe {ports} possible ports on the peer's NAT"),
-            Self::Cross { sockets } => write!(f, "probe the next sequential ports from {sockets} sockets"),
-            Self::Grid { sockets, ports } => write!(f, "probe {ports} ports from each of {sockets} sockets"),
+            Self::Guess { ports } => write!(f, "strategy: probe {ports} possible ports on the peer's NAT"),
+            Self::Cross { sockets } => {
+                write!(f, "strategy: probe a predicted port on the peer's NAT from {sockets} sockets")
+            }
+            Self::Grid { sockets, ports } => {
+                write!(f, "strategy: probe {ports} ports from each of {sockets} sockets")
+            }
             Self::Relay(forbidden) => forbidden.fmt(f),
         }
     }
@@ -138,8 +141,8 @@ fn external_ports(behavior: &NatBehavior) -> Option<ExternalPorts> {
     }
 }
 
-/// Returns this node's plan for reaching a peer, given the behavior of its `own` NAT and the
-/// `peer`'s.
+/// Returns this node's plan for reaching a peer, given the behavior of the local NAT (`own`) and
+/// the remote NAT (`peer`).
 ///
 /// If either behavior is unknown, the result is [`Plan::Checks`].
 #[must_use]

@@ -1,7 +1,7 @@
-//! Applies a hole punching plan to one connection attempt (a *ticket*).
+//! Applies a hole punching plan to a single connection attempt.
 //!
-//! The plan determines which candidates are checked, which node opens its NAT first, and which
-//! ports are guessed.
+//! The plan determines which candidates are checked, which node sends first, and which ports are
+//! guessed.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use super::context::Context;
 use super::guesses::{Guesses, Setting, guessed_after};
 use super::plan::{Plan, plan};
 use super::punch::{MAX_CANDIDATES, Punch};
-use super::{Introduced, Output, PathAgent};
+use super::{Output, PathAgent, TicketParams};
 use crate::api::CandidatePair;
 
 /// How much later than its opener a check leaves if nothing but a direct check can tell that the peer has opened its NAT too: as
@@ -31,7 +31,7 @@ const MAX_ROUTED_CANDIDATES: usize = 3;
 
 impl PathAgent {
     /// The candidates that may be checked from the main socket.
-    pub(super) fn usable_candidates(cx: &mut Context<'_>, introduced: &Introduced) -> Vec<CandidatePair> {
+    pub(super) fn usable_candidates(cx: &mut Context<'_>, introduced: &TicketParams) -> Vec<CandidatePair> {
         let mut usable = Vec::new();
         let mut routed = 0;
         for candidate in introduced.candidates.iter().take(MAX_CANDIDATES) {
@@ -63,9 +63,9 @@ impl PathAgent {
         cx: &mut Context<'_>,
         punch: &mut Punch,
         start: Instant,
-        introduced: &Introduced,
+        introduced: &TicketParams,
     ) {
-        let Introduced { own, peer, candidates, .. } = introduced;
+        let TicketParams { own, peer, candidates, .. } = introduced;
         punch.plan = plan(own.as_ref(), peer.as_ref());
         let is_local = |candidate: &Candidate| {
             candidate.kind == CandidateKind::Host && !cx.network.is_routed_private(candidate.addr.ip())
@@ -95,7 +95,7 @@ impl PathAgent {
         cx: &mut Context<'_>,
         punch: &mut Punch,
         start: Instant,
-        introduced: &Introduced,
+        introduced: &TicketParams,
     ) {
         let (Some(own), Some(peer)) = (&introduced.own, &introduced.peer) else { return };
         let observed = introduced.candidates.iter().find(|candidate| {
@@ -124,7 +124,7 @@ fn is_confused(behavior: Option<&NatBehavior>) -> bool {
 }
 
 /// Where early packets confuse a NAT, its own side has to send first. The other side opens its NAT by packets that do not get there.
-fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &Introduced) {
+fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &TicketParams) {
     let [is_own, is_peer] =
         [&introduced.own, &introduced.peer].map(|behavior| is_confused(behavior.as_ref()));
     let pairs = nat_pairs(punch, &introduced.candidates);

@@ -1,13 +1,13 @@
-//! Schedules the connectivity checks for one ticket, that is, one hole punching attempt.
+//! Schedules the connectivity checks for one hole punching attempt (a *ticket*).
 //!
-//! Each node waits out the start delay in its ticket, so both begin at the same time. Each then
+//! The ticket includes a start delay so that both nodes begin at the same time. Each node then
 //! sends checks to every candidate at increasing intervals until it gets a response. The first
 //! checks are often lost, because a filtering NAT only accepts them after the node behind it has
 //! sent a packet in the opposite direction.
 //!
 //! A check can also arrive from an address that the peer did not advertise, typically one that a
-//! symmetric NAT has just assigned. Such a peer-reflexive address is checked immediately, because
-//! the peer's NAT is now known to be open for this node.
+//! symmetric NAT has just assigned. This *peer-reflexive* address is checked immediately, because
+//! the peer's NAT now has a mapping for this node.
 //!
 //! This module contains only the schedule. Keys are in [`super::keys`], messages are in
 //! [`super::checks`], and valid pairs are in [`super::pairs`].
@@ -21,9 +21,9 @@ use super::plan::Plan;
 use crate::api::{CandidatePair, PathKind};
 use crate::small::{SmallMap, SmallTimers};
 
-/// The intervals between checks to one target (a candidate pair under test). They start short,
-/// while both nodes are opening their NATs. Later retries only have to cover packet loss. The last
-/// interval repeats until the ticket expires.
+/// The intervals between checks to one target (a candidate pair under test). The first few are
+/// short because both nodes are still creating their NAT mappings. Later retries only compensate
+/// for packet loss. The last interval repeats until the ticket expires.
 const INTERVALS_MS: [u64; 7] = [20, 30, 50, 100, 200, 400, 800];
 /// The intervals between checks to a relayed address. The peer's request for a TURN permission
 /// reaches the relay at about the same time as the first check, so the first retry comes early.
@@ -36,7 +36,7 @@ const CANDIDATE_INTERVAL: Duration = Duration::from_millis(5);
 /// The maximum number of candidates to use from one introduction.
 pub(super) const MAX_CANDIDATES: usize = 16;
 /// The maximum number of peer-reflexive targets. A single symmetric NAT produces only one, but two
-/// symmetric NATs with open filters would keep creating new ones for each other indefinitely.
+/// symmetric NATs with permissive filtering would keep producing new ones indefinitely.
 const MAX_PEER_REFLEXIVE: usize = 4;
 /// The maximum number of peer-reflexive targets with port guessing. Many guesses can succeed, and
 /// this node cannot know which of them the peer will keep.
@@ -77,8 +77,8 @@ struct Target {
 pub(super) struct Punch {
     /// The time at which the introduction arrived.
     pub(super) introduced: Instant,
-    /// When connection setup began, for the setup time reported to the application. This is when
-    /// the application called `connect` or, if it did not, when the introduction arrived.
+    /// When connection setup began, for the setup time reported to the application. This is the
+    /// time of the `connect` call if there was one, and the time of the introduction otherwise.
     pub(super) since: Instant,
     /// Whether this node initiates checks. A passive node only sends responses and triggered
     /// checks.
@@ -88,8 +88,8 @@ pub(super) struct Punch {
     /// Whether the path was open and idle when the ticket arrived, meaning no data is waiting for a
     /// new pair.
     pub(super) is_path_idle: bool,
-    /// Whether the peer must send first, even on relayed pairs. If a packet reached its NAT too
-    /// early, the NAT would change the peer's mapping.
+    /// Whether the peer must send first, even on relayed pairs. Some NATs change a mapping if an
+    /// inbound packet arrives before the first outbound one.
     pub(super) is_peer_first: bool,
     /// Whether to skip reporting the outcome to the server. This is set if another ticket has
     /// replaced this one, or if the peer requested it to repair a direct path and will report the
@@ -113,13 +113,13 @@ pub(super) struct Punch {
     guesses: Option<Guesses>,
     /// Whether the known NAT behaviors rule out a direct path.
     pub(super) is_relay_only: bool,
-    /// The targets that still need an opener: a check with a low TTL that opens this node's NAT but
-    /// expires before it reaches the peer's NAT.
+    /// The targets that still need an *opener*: a low-TTL check that creates a mapping on this
+    /// node's NAT but expires before reaching the peer's NAT.
     openers: VecDeque<CandidatePair>,
     /// The time at which the openers are sent.
     opens_at: Instant,
     /// The targets whose first check is delayed. They are checked early if a check arrives from the
-    /// peer, since that shows its NAT is open.
+    /// peer, since that shows the peer's NAT has a mapping for this node.
     deferred: Vec<CandidatePair>,
 }
 
@@ -197,8 +197,7 @@ impl Punch {
         self.deferred.clear();
     }
 
-    /// Cancels the scheduled checks to these targets. They are then only checked if the peer sends
-    /// from them.
+    /// Cancels the scheduled checks to these targets. A check from the peer can still trigger one.
     pub(super) fn cancel_checks(&mut self, targets: &[CandidatePair]) {
         for &target in targets {
             self.due.set(target, None);
@@ -286,7 +285,7 @@ impl Punch {
     }
 
     /// Adds one of the peer's relayed addresses as a target. Even a passive node may check it,
-    /// because that does not open its NAT for the peer's direct packets.
+    /// because doing so does not let the peer's direct packets through this node's NAT.
     pub(super) fn add_relayed(&mut self, now: Instant, pair: CandidatePair) {
         self.add_late(now, &[pair]);
 
@@ -367,8 +366,8 @@ impl Punch {
 
     /// Schedules a triggered check after an authenticated check has arrived on this pair.
     ///
-    /// The incoming check shows that the peer's NAT is open, so any deferred checks are sent now
-    /// too.
+    /// The incoming check shows that the peer's NAT has a mapping for this node, so any deferred
+    /// checks are sent now too.
     pub(super) fn trigger(&mut self, now: Instant, pair: CandidatePair) {
         for deferred in std::mem::take(&mut self.deferred) {
             if self.targets.get(&deferred).is_some_and(|target| target.checks_sent == 0) {

@@ -1,13 +1,14 @@
 //! Moves a relayed path to the relays the server chooses for it.
 //!
-//! A path is only reported to the server if it is still relayed after one second, so paths that
-//! quickly become direct add no load. Once the server has chosen relays, both nodes create
-//! allocations on them, get a new introduction, and check the resulting candidate pairs. Traffic
-//! moves over once one of these pairs is valid.
+//! The node waits one second before reporting a relayed path, so paths that quickly become direct
+//! put no load on the server. Once the server has chosen relays, both nodes create allocations on
+//! them, get a new introduction, and check the resulting candidate pairs. Traffic moves over once
+//! one of these pairs is valid.
 //!
-//! If a relay yields no valid pair or performs much worse than the standby relay, it is reported as
-//! failed and the server chooses another. A path that has no valid pair at all is also reported,
-//! because its initial relay might be granting allocations but dropping their traffic.
+//! If no pair through a relay works, or the relay performs much worse than the standby, the node
+//! reports it as failed and the server chooses another. The node also reports a path that has no
+//! working pairs at all, because the initial relay might be granting allocations but dropping
+//! traffic.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -74,7 +75,12 @@ impl PathAgent {
 
     /// Whether a newer ticket checks this pair through a chosen relay. Each replaced allocation brings tickets, and together they
     /// would use up the checks that pacing allows.
-    pub(super) fn is_left_to_newer(&self, cx: &Context<'_>, ticket: TicketId, pair: CandidatePair) -> bool {
+    pub(super) fn is_checked_by_newer_ticket(
+        &self,
+        cx: &Context<'_>,
+        ticket: TicketId,
+        pair: CandidatePair,
+    ) -> bool {
         let checking = self.tickets.iter().filter(|(_, punch)| punch.has_target(&pair));
         self.pairs.is_chosen(cx.allocations.via(pair))
             && checking.max_by_key(|(_, punch)| punch.introduced).is_some_and(|(newest, _)| *newest != ticket)
@@ -86,7 +92,7 @@ impl PathAgent {
             self.relay_choice.steps = 0;
             self.timers.set(Timer::MissingRelay, None);
             let change = self.pairs.set_chosen(now, relays);
-            self.changed(cx, change);
+            self.report_change(cx, change);
             self.push(Output::RelayDemand);
         }
     }
@@ -112,7 +118,7 @@ impl PathAgent {
     }
 
     fn report_relays(&mut self, now: Instant, cx: &mut Context<'_>) {
-        let stalls_at = self.relay_choice.stalls_at.filter(|_| !self.is_open() && !self.is_over());
+        let stalls_at = self.relay_choice.stalls_at.filter(|_| !self.is_open() && !self.is_finished());
         self.relay_choice.stalls_at = stalls_at;
         let is_stalled = stalls_at.is_some_and(|at| at <= now);
         let is_relayed = self.kind() == Some(PathKind::Relayed);

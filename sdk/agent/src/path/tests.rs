@@ -159,7 +159,7 @@ impl World {
     }
 
     /// `adjust` changes the introduction of each node.
-    fn introduce_with(&mut self, adjust: impl Fn(usize, &mut Introduced)) {
+    fn introduce_with(&mut self, adjust: impl Fn(usize, &mut TicketParams)) {
         self.tickets += 1;
         let ticket = TicketId::from_bytes([self.tickets; 16]);
         let first = 2 * self.tickets;
@@ -169,7 +169,7 @@ impl World {
             let candidate = Candidate { kind: CandidateKind::Srflx, addr: peer.observed() };
             let remotes = [peer.relayed_addr()];
             let has_relay = !peer.allocations.granted.is_empty();
-            let mut introduced = Introduced {
+            let mut introduced = TicketParams {
                 keys: TicketKeys { ticket, send: key(at as u8), recv: key(1 - at as u8) },
                 candidates: vec![candidate],
                 own: None,
@@ -179,7 +179,7 @@ impl World {
                 expires_in: Duration::from_secs(10),
                 is_active: true,
                 is_probe: false,
-                is_asked: true,
+                is_requested: true,
                 since: self.now,
             };
             adjust(at, &mut introduced);
@@ -211,7 +211,7 @@ impl World {
                 Output::Bind(pair) => {
                     let is_relayed = matches!(pair.base, Base::Relay(_));
                     if is_relayed && node.allocations.channels.insert(pair) {
-                        self.tell(at, Input::Channel { pair, is_there: true });
+                        self.tell(at, Input::Channel { pair, is_bound: true });
                     }
                 }
                 Output::Path(path) => node.selected = path,
@@ -243,7 +243,7 @@ impl World {
                     self.tell(at, Input::Check { pair, ticket, check: &datagram });
                 }
             } else {
-                self.tell(at, Input::CheckResponse { pair, answer: &datagram });
+                self.tell(at, Input::CheckResponse { pair, response: &datagram });
             }
         }
     }
@@ -293,8 +293,8 @@ fn which_nats_meet_directly() {
             world.introduce();
             world.run_for(Duration::from_secs(12));
             assert_eq!(world.kinds(), [expect; 2], "{nats:?} {is_relayed}");
-            let is_over = world.nodes.iter().map(|node| node.path.is_over());
-            assert!(is_over.into_iter().all(|is_over| is_over == expect.is_none()), "{nats:?}");
+            let is_finished = world.nodes.iter().map(|node| node.path.is_finished());
+            assert!(is_finished.into_iter().all(|is_finished| is_finished == expect.is_none()), "{nats:?}");
         }
     }
 }
@@ -381,7 +381,7 @@ fn a_silent_peer_is_given_up_and_its_owner_told_once() {
     world.tell(0, Input::Busy);
     world.run_for(Duration::from_secs(10));
     let node = &world.nodes[0];
-    assert_eq!((node.selected, node.losses, node.path.is_over()), (None, 1, true));
+    assert_eq!((node.selected, node.losses, node.path.is_finished()), (None, 1, true));
     assert_eq!(node.path.poll_timeout(), None);
 }
 

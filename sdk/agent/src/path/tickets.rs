@@ -1,8 +1,8 @@
 //! Drives each ticket (one hole punching attempt) from introduction to outcome.
 //!
-//! An introduction creates a [`Punch`], which decides when each packet is due. This module adds the
-//! peer's candidates to it, sends packets as they become due, and reports the result when the
-//! ticket finishes.
+//! An introduction creates a [`Punch`], which decides when each packet is due. This module supplies
+//! the peer's candidates, sends the packets on schedule, and reports the result when the ticket
+//! finishes.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -12,27 +12,26 @@ use meetpoint_proto::{Filtering, TicketId, addr};
 
 use super::context::Context;
 use super::punch::{MAX_CANDIDATES, Punch};
-use super::{Introduced, Output, PathAgent, Plan, Timer, checks};
+use super::{Output, PathAgent, Plan, TicketParams, Timer, checks};
 use crate::api::{AllocationId, CandidatePair, PathKind};
 
 /// The maximum lifetime of a ticket, even if the server specifies a longer one.
 const MAX_LIFETIME: Duration = Duration::from_secs(30);
 /// The maximum delay before the first check. A server has no reason to request a longer one.
 const MAX_START_DELAY: Duration = Duration::from_secs(2);
-/// How long a relayed check waits for the peer to send first, if an early inbound packet would
-/// change the peer's NAT mapping.
+/// How long to delay a relayed check so that the peer can send first. This applies if an early
+/// inbound packet would change the peer's NAT mapping.
 const PEER_FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl PathAgent {
     /// Starts hole punching with a new ticket.
-    pub(super) fn on_introduced(&mut self, now: Instant, cx: &mut Context<'_>, introduced: Introduced) {
+    pub(super) fn on_introduced(&mut self, now: Instant, cx: &mut Context<'_>, introduced: TicketParams) {
         let ticket = introduced.keys.ticket;
         let start = now + introduced.start_in.min(MAX_START_DELAY);
         let expires_at = now + introduced.expires_in.min(MAX_LIFETIME);
 
-        // An idle direct path does not need a relay yet. If it fails and this ticket finds no
-        // replacement, the node requests another introduction and allocates on a relay at that
-        // point.
+        // An idle direct path does not need a relay yet. If the path fails and this ticket finds no
+        // replacement, the node will request another introduction and create an allocation then.
         let is_idle = self.is_open() && !self.pairs.is_busy(now);
         let is_idle_direct = is_idle && self.kind() == Some(PathKind::Direct);
 
@@ -41,7 +40,7 @@ impl PathAgent {
         punch.is_path_idle = is_idle;
         punch.is_probe = introduced.is_probe;
         punch.skip_report =
-            is_idle_direct && self.tickets.is_empty() && !introduced.is_asked && !introduced.is_probe;
+            is_idle_direct && self.tickets.is_empty() && !introduced.is_requested && !introduced.is_probe;
 
         if !introduced.is_probe {
             self.relay_choice.await_pair(now);
@@ -85,7 +84,7 @@ impl PathAgent {
         }
 
         if self.is_open() {
-            self.introduced_anew(now, cx, ticket);
+            self.on_reintroduced(now, cx, ticket);
             self.push(Output::Reached);
         }
     }
@@ -153,7 +152,7 @@ impl PathAgent {
         }
 
         while let Some(pair) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_check(now)) {
-            if self.is_left_to_newer(cx, ticket, pair) {
+            if self.is_checked_by_newer_ticket(cx, ticket, pair) {
                 continue;
             }
 
@@ -190,7 +189,7 @@ impl PathAgent {
             }
         }
 
-        self.push(Output::Over { ticket, plan: punch.plan });
+        self.push(Output::TicketEnded { ticket, plan: punch.plan });
         cx.budget.sockets.end(now, self.peer, ticket, punch.is_direct());
 
         if !matches!(punch.plan, Plan::Checks | Plan::Relay(_)) {

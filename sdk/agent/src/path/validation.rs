@@ -11,26 +11,26 @@
 //! * This machine's source address or router changes.
 //! * The server observes a new NAT mapping for this node.
 //! * An authenticated check from the peer arrives on a pair other than the selected one.
-//! * A new introduction arrives for a peer that already has an open path. This means the peer is
-//!   validating its own pairs.
+//! * A new introduction arrives for a peer that already has an open path. This indicates that the
+//!   peer has started validation on its side.
 //! * The application opens a new connection over an existing path. If no pair responds, the nodes
 //!   are introduced again.
 //!
-//! An idle path skips checks that cannot succeed. It does not send from a new mapping if the peer's
-//! NAT only admits the old one, and it does not send to the peer's old address once an introduction
-//! has shown that the peer moved. If the introduction shows that the peer has not moved, this node
-//! rechecks its own mapping instead.
+//! An idle path skips checks that cannot succeed. If this node's mapping has changed and the peer's
+//! NAT only accepts packets from the old one, direct checks are skipped. Likewise, if an
+//! introduction shows that the peer has a new address, the old address is not checked. If the
+//! peer's address is unchanged, this node rechecks its own mapping instead.
 //!
 //! If two nodes can only communicate through a relay, a new mapping does not trigger another
-//! introduction. None is needed: an allocation follows its client to the new address (RFC 8016),
-//! and the relay's permissions are based on the IP address alone.
+//! introduction. No introduction is needed because an allocation follows its client to the new
+//! address (RFC 8016), and the relay's permissions are based on the IP address alone.
 
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::TicketId;
 
 use super::context::Context;
-use super::pairs::{DOUBTFUL_UNANSWERED, SUSPICIOUS_UNANSWERED};
+use super::pairs::{FAILOVER_THRESHOLD, MAPPING_CHECK_THRESHOLD};
 use super::{Output, PathAgent, Reason, Timer};
 use crate::api::{Base, CandidatePair, PathKind};
 use crate::small::SmallSet;
@@ -103,20 +103,20 @@ impl PathAgent {
     /// Handles unanswered checks on the selected pair. First the node checks whether its own NAT has changed the mapping. Then, if
     /// there is no other pair, it asks for a new introduction, which makes the peer check too. Either side does so, because either
     /// side's NAT may be the cause, and an introduction costs less than further checks.
-    pub(super) fn grown_silent(&mut self, now: Instant, unanswered: u32, is_alone: bool) {
+    pub(super) fn on_unanswered_checks(&mut self, now: Instant, unanswered: u32, is_alone: bool) {
         // Other pairs usually share the cause of the silence, so they are not tried one by one.
         let is_alone = is_alone || self.pairs.selected().is_some_and(|pair| self.pairs.is_silent(pair));
 
-        if unanswered == SUSPICIOUS_UNANSWERED {
+        if unanswered == MAPPING_CHECK_THRESHOLD {
             self.pairs.check_responsive_pairs(now);
             self.push(Output::Observe { since: None });
-        } else if unanswered == DOUBTFUL_UNANSWERED && is_alone {
+        } else if unanswered == FAILOVER_THRESHOLD && is_alone {
             self.push(Output::Introduce(Reason::Roam));
         }
     }
 
     /// An open path is introduced anew, by this ticket.
-    pub(super) fn introduced_anew(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
+    pub(super) fn on_reintroduced(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
         let Some(punch) = self.tickets.get(&ticket) else { return };
         if !punch.is_path_idle || !punch.is_active {
             return self.validate_all(now, cx);
@@ -126,12 +126,12 @@ impl PathAgent {
         if shows_nothing_new {
             self.push(Output::Observe { since: Some(now) });
         } else {
-            self.timers.set(Timer::Unreached, Some(now + UNREACHED_TIMEOUT));
+            self.timers.set(Timer::Reachability, Some(now + UNREACHED_TIMEOUT));
         }
     }
 
     /// No pair has answered since the peer was introduced anew, so this node's own UDP may be at fault.
-    pub(super) fn still_unreached(&mut self) {
+    pub(super) fn on_reachability_timeout(&mut self) {
         if let Some(validation) = &self.validation {
             self.push(Output::Observe { since: Some(validation.since) });
         }
@@ -143,7 +143,12 @@ impl PathAgent {
     }
 
     /// The peer is heard from elsewhere.
-    pub(super) fn validate_having_heard(&mut self, now: Instant, cx: &mut Context<'_>, pair: CandidatePair) {
+    pub(super) fn validate_after_peer_check(
+        &mut self,
+        now: Instant,
+        cx: &mut Context<'_>,
+        pair: CandidatePair,
+    ) {
         self.start_validation(now, cx, Cause::Heard(pair));
     }
 
@@ -251,7 +256,7 @@ impl PathAgent {
     }
 
     /// A pair has answered.
-    pub(super) fn pair_answered(&mut self, cx: &mut Context<'_>, pair: CandidatePair) {
+    pub(super) fn on_pair_response(&mut self, cx: &mut Context<'_>, pair: CandidatePair) {
         let Some(validation) = &mut self.validation else { return };
         validation.silent.remove(&pair);
         if validation.silent.is_empty() {

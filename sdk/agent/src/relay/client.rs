@@ -1,19 +1,19 @@
 //! A sans-I/O TURN client that requests and maintains one allocation (RFC 8656).
 //!
 //! Each request is a separate transaction with its own retransmission timer, so a lost request
-//! never delays another. A response is only accepted if it comes from the server, arrives on the
-//! socket that sent the request, and is authenticated with the client's key. The exception is a
-//! challenge, which is unauthenticated (RFC 8489, section 9.2.5), so the client only accepts a few
-//! of them in a row. Responses are handled in [`responses`], and permissions and channels in `peers`.
+//! never delays another. A response must come from the server, arrive on the socket that sent the
+//! request, and be authenticated with the client's key. Challenges cannot be authenticated
+//! (RFC 8489, section 9.2.5), so the client limits how many it accepts in a row. [`responses`]
+//! handles responses, and `peers` manages permissions and channels.
 //!
 //! If the server issues mobility tickets (RFC 8016), the allocation can move to the node's new
 //! address and keep its peers, permissions and channels. Otherwise the server reports that the new
 //! address has no allocation, and the node requests a new one.
 //!
 //! We evaluated the client in the `turn` crate (0.17.2) and decided against it. A single stray
-//! ChannelData message from any address stops its read loop, and a lost ChannelBind stalls traffic
-//! to all peers. It also does not support IPv6 relaying, and it pulls in 76 crates. The server's
-//! tests use it as an independent client.
+//! ChannelData message from any address stops that client's read loop, and a lost ChannelBind
+//! stalls traffic to all peers. It also does not support IPv6 relaying, and it pulls in 76 crates.
+//! The server's tests still use that crate as an independent client implementation.
 
 mod peers;
 mod responses;
@@ -27,7 +27,7 @@ use meetpoint_proto::wire::StunAccess;
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
 use crate::small::{SmallMap, SmallTimers};
-use crate::stun::{Ask, Credential, TransactionId};
+use crate::stun::{Credential, TransactionId, TurnRequest};
 use peers::{FIRST_CHANNEL, Peer};
 
 /// Initial retransmission timeout. It is as short as the one for Binding requests, because a
@@ -49,7 +49,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Retry delay after an allocation's stream has closed. It is short because proxies routinely close
 /// connections when they reload, or after a fixed time.
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
-/// Retry delay after an error that an identical request would run into again.
+/// Retry delay after an error that is likely to recur.
 ///
 /// It also applies after an alternate server has failed. RFC 8489, section 10 requires a client to
 /// ignore redirects to the same server for this long, which prevents redirect loops.
@@ -59,24 +59,24 @@ const VERIFY_INTERVAL: Duration = Duration::from_secs(1);
 /// Used in place of a STUN error code when a request times out.
 const TIMED_OUT: u16 = 0;
 
-/// An event in the life of the allocation.
+/// An allocation lifecycle event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum News {
+pub(crate) enum ClientEvent {
     /// The allocation was granted, so its relayed addresses are available.
     Granted,
     /// The allocation has moved to this node's new address.
-    Followed,
+    Moved,
     /// A channel was bound and now carries the data to and from this peer.
     Bound { remote: SocketAddr },
     /// This peer was idle, so it was removed along with its channel.
-    Forgotten { remote: SocketAddr },
+    PeerRemoved { remote: SocketAddr },
     /// The server did not respond to [`Client::verify`] in time. Retransmission continues.
     Silent,
     /// The server is responding again.
     Recovered,
     /// The allocation was never granted, or no longer exists on the server. A new one may be
     /// requested after `retry`.
-    Over { retry: Duration },
+    Failed { retry: Duration },
 }
 
 /// The lifecycle state of an allocation.
@@ -108,7 +108,7 @@ enum Timer {
 /// A request that is waiting for its response.
 #[derive(Debug)]
 struct Transaction {
-    request: Ask,
+    request: TurnRequest,
     started: Instant,
     /// How many times the request has been sent.
     attempts: u32,
@@ -119,7 +119,7 @@ struct Transaction {
 impl Transaction {
     /// Returns whether this is a Refresh request, with or without a mobility ticket.
     fn is_refresh(&self) -> bool {
-        matches!(self.request, Ask::Refresh(_) | Ask::Follow { .. })
+        matches!(self.request, TurnRequest::Refresh(_) | TurnRequest::Follow { .. })
     }
 }
 
@@ -169,7 +169,7 @@ pub(crate) struct Client {
     /// The channel numbers of removed peers, most recent first.
     past_channels: VecDeque<(SocketAddr, u16)>,
     timers: SmallTimers<Timer>,
-    news: VecDeque<News>,
+    events: VecDeque<ClientEvent>,
 }
 
 impl Client {
@@ -204,7 +204,7 @@ impl Client {
             next_number: FIRST_CHANNEL,
             past_channels: VecDeque::new(),
             timers: SmallTimers::default(),
-            news: VecDeque::new(),
+            events: VecDeque::new(),
         };
 
         client.allocate(env, now);
@@ -215,7 +215,7 @@ impl Client {
     /// stream is deleted when the stream closes.
     fn allocate(&mut self, env: &mut Env, now: Instant) {
         let is_mobile = !self.is_stream();
-        self.start_request(env, now, Ask::Allocate { is_mobile }, 0);
+        self.start_request(env, now, TurnRequest::Allocate { is_mobile }, 0);
     }
 
     pub(crate) fn access(&self) -> &Access {
@@ -227,7 +227,7 @@ impl Client {
     }
 
     /// Returns whether the client has closed and can be dropped.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.phase == Phase::Closed
     }
 
@@ -261,7 +261,8 @@ impl Client {
         self.round_trip
     }
 
-    /// Returns the relayed addresses, or nothing unless the allocation is currently granted.
+    /// Returns the relayed addresses. The iterator is empty if the allocation is not currently
+    /// granted.
     pub(crate) fn relayed(&self) -> impl Iterator<Item = SocketAddr> + '_ {
         let relayed = if self.is_granted() { self.relayed } else { [None; 2] };
         relayed.into_iter().flatten()
@@ -281,8 +282,8 @@ impl Client {
         self.timers.next()
     }
 
-    pub(crate) fn poll_news(&mut self) -> Option<News> {
-        self.news.pop_front()
+    pub(crate) fn poll_event(&mut self) -> Option<ClientEvent> {
+        self.events.pop_front()
     }
 
     /// Returns whether `access` is for the same relay and user, ignoring the expiry time in the
@@ -292,8 +293,8 @@ impl Client {
         self.access.relay == access.relay && user(&self.access.username) == user(&access.username)
     }
 
-    /// Uses a new username and password for future requests. The username may only differ in its
-    /// expiry time (RFC 8656, section 5).
+    /// Uses a new username and password for future requests. The new username must match the old
+    /// one except for its expiry time (RFC 8656, section 5).
     pub(crate) fn renew(&mut self, username: &str, password: &str) {
         self.credential = self.credential.as_ref().map(|known| known.of_user(username, password));
         username.clone_into(&mut self.access.username);
@@ -313,7 +314,7 @@ impl Client {
         // allocation on this socket.
         if self.is_granted() && !self.is_silent {
             self.phase = Phase::Closing;
-            self.start_request(env, now, Ask::Refresh(Duration::ZERO), 0);
+            self.start_request(env, now, TurnRequest::Refresh(Duration::ZERO), 0);
         } else {
             self.phase = Phase::Closed;
         }
@@ -332,22 +333,27 @@ impl Client {
         }
 
         if !self.try_move(env, now) {
-            self.start_request(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0);
+            self.start_request(env, now, TurnRequest::Refresh(REQUESTED_LIFETIME), 0);
         }
     }
 
-    /// Reports [`News::Silent`] unless the server responds within `timeout`.
+    /// Reports [`ClientEvent::Silent`] unless the server responds within `timeout`.
     pub(crate) fn verify(&mut self, env: &mut Env, now: Instant, timeout: Duration) {
-        let is_fresh = self.is_granted() && self.last_response.is_some_and(|at| now < at + VERIFY_INTERVAL);
+        let responded_recently =
+            self.is_granted() && self.last_response.is_some_and(|at| now < at + VERIFY_INTERVAL);
         // Opening the stream has just proven that the server is reachable.
         let is_new_stream = self.is_stream() && !self.is_granted();
-        if is_fresh || is_new_stream || !self.is_alive() || self.timers.get(&Timer::Silence).is_some() {
+        if responded_recently
+            || is_new_stream
+            || !self.is_alive()
+            || self.timers.get(&Timer::Silence).is_some()
+        {
             return;
         }
 
         self.timers.set(Timer::Silence, Some(now + timeout));
         if self.is_granted() {
-            self.start_request(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0);
+            self.start_request(env, now, TurnRequest::Refresh(REQUESTED_LIFETIME), 0);
         }
     }
 
@@ -359,29 +365,29 @@ impl Client {
 
         self.timers.set(Timer::Silence, None);
         if std::mem::take(&mut self.is_silent) {
-            self.news.push_back(News::Recovered);
+            self.events.push_back(ClientEvent::Recovered);
         }
     }
 
-    /// Handles a change in the node's NAT mapping. `challenged` is the credential from the server's
-    /// challenge to the new address.
+    /// Handles a change in the node's NAT mapping. `new_credential` is the credential from the
+    /// server's challenge to the new address.
     ///
     /// The allocation is only moved if `is_needed` is set. On an idle node, moving it is not worth
     /// the traffic.
-    pub(crate) fn moved(
+    pub(crate) fn on_mapping_changed(
         &mut self,
         env: &mut Env,
         now: Instant,
-        challenged: Option<&Credential>,
+        new_credential: Option<&Credential>,
         is_needed: bool,
     ) {
         if !is_needed {
             self.ticket = None;
         }
-        if let Some(fresh) = challenged
+        if let Some(credential) = new_credential
             && !self.is_stream()
         {
-            self.credential = Some(fresh.of_user(&self.access.username, &self.access.password));
+            self.credential = Some(credential.of_user(&self.access.username, &self.access.password));
         }
 
         // Responses to pending refreshes would go to the old address, so stop waiting for them.
@@ -401,7 +407,7 @@ impl Client {
     fn try_move(&mut self, env: &mut Env, now: Instant) -> bool {
         let Some(ticket) = self.ticket.clone() else { return false };
 
-        self.start_request(env, now, Ask::Follow { lifetime: REQUESTED_LIFETIME, ticket }, 0);
+        self.start_request(env, now, TurnRequest::Follow { lifetime: REQUESTED_LIFETIME, ticket }, 0);
         true
     }
 
@@ -410,10 +416,10 @@ impl Client {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
                 Timer::Transaction(id) => self.send_attempt(env, now, id),
-                Timer::Refresh => self.start_request(env, now, Ask::Refresh(REQUESTED_LIFETIME), 0),
+                Timer::Refresh => self.start_request(env, now, TurnRequest::Refresh(REQUESTED_LIFETIME), 0),
                 Timer::Silence => {
                     self.is_silent = true;
-                    self.news.push_back(News::Silent);
+                    self.events.push_back(ClientEvent::Silent);
                 }
                 Timer::Peer(remote) => self.refresh_peer(env, now, remote),
             }
@@ -428,14 +434,14 @@ impl Client {
         let due = now + lifetime / 2;
 
         // An idle node sends the refresh together with a keepalive.
-        self.timers.set(Timer::Refresh, env.keepalive.beat_for(due).or(Some(due)));
+        self.timers.set(Timer::Refresh, env.keepalive.aligned_time(due).or(Some(due)));
     }
 
     /// Closes the client and reports that a new allocation may be requested after `retry`.
     fn fail(&mut self, retry: Duration) {
         let retry = if self.redirected_from.is_empty() { retry } else { retry.max(REFUSED_RETRY_DELAY) };
         if self.phase != Phase::Closed {
-            self.news.push_back(News::Over { retry });
+            self.events.push_back(ClientEvent::Failed { retry });
         }
 
         self.phase = Phase::Closed;
@@ -449,7 +455,7 @@ impl Client {
     }
 
     /// Starts a transaction. `challenges` is the number of consecutive challenges that led to it.
-    fn start_request(&mut self, env: &mut Env, now: Instant, request: Ask, challenges: u32) {
+    fn start_request(&mut self, env: &mut Env, now: Instant, request: TurnRequest, challenges: u32) {
         let id = env.transaction_id();
         self.transactions.insert(id, Transaction { request, started: now, attempts: 0, challenges });
         self.send_attempt(env, now, id);
@@ -462,7 +468,8 @@ impl Client {
 
         let max_attempts = if is_stream { 1 } else { MAX_SENDS };
         if transaction.attempts >= max_attempts {
-            self.is_unanswered = !matches!(transaction.request, Ask::Permit(_) | Ask::Bind { .. });
+            self.is_unanswered =
+                !matches!(transaction.request, TurnRequest::Permit(_) | TurnRequest::Bind { .. });
             self.handle_error(env, now, id, TIMED_OUT);
             return;
         }

@@ -1,7 +1,7 @@
 //! Opens a stream to a relay by racing the available transports, starting with the cheapest.
 //!
-//! Both allocations and latency measurements connect through this module, so they always reach a
-//! relay the same way.
+//! This module is used for both allocations and latency measurements, so the two always connect to
+//! a relay the same way.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

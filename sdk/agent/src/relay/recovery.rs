@@ -6,8 +6,7 @@
 //!
 //! * If the relay does not confirm an allocation within about a second, the allocation is
 //!   considered unresponsive and another one is requested over a new stream. The unresponsive
-//!   allocation stays in use until it has been [replaced](super::replace), because it may recover
-//!   first.
+//!   allocation stays in use until it has been [replaced](super::replace), in case it recovers.
 //! * Streams that have not connected are redialed every few seconds rather than waiting for TCP's
 //!   retransmission timers. The agent also tries the next relay, if there is one.
 //! * If the relay cannot be reached, the node retries after one second. If the relay rejects the
@@ -16,7 +15,7 @@
 use std::time::{Duration, Instant};
 
 use super::client::Client;
-use super::{Context, News, Relays, Udp};
+use super::{Context, RelayEvent, Relays, Udp};
 use crate::api::AllocationId;
 use crate::env::Env;
 
@@ -68,7 +67,7 @@ impl Relays {
     pub(crate) fn verify(&mut self, now: Instant, env: &mut Env) {
         self.recovery.hurry(now);
         if let Some(failed_at) = self.recovery.failed_at {
-            self.retry = self.retry.map(|at| at.min(failed_at + HURRIED_RETRY_DELAY));
+            self.next_retry = self.next_retry.map(|at| at.min(failed_at + HURRIED_RETRY_DELAY));
         }
 
         self.watch_clients(now, env);
@@ -101,7 +100,7 @@ impl Relays {
     /// shutting down may be back.
     pub(crate) fn retry_if_hurried(&mut self, now: Instant) {
         if self.recovery.hurry_until.is_some() {
-            self.retry = self.retry.map(|at| at.min(now));
+            self.next_retry = self.next_retry.map(|at| at.min(now));
         }
     }
 
@@ -127,7 +126,7 @@ impl Relays {
         self.recovery.hurry_until.take_if(|until| is_idle || *until <= now);
 
         if self.recovery.udp_until.take_if(|until| *until <= now).is_some() && !is_idle {
-            self.give_up_udp(now, cx);
+            self.mark_udp_blocked(now, cx);
             self.verify(now, cx.env);
         }
 
@@ -136,17 +135,17 @@ impl Relays {
             self.recovery.is_interrupted = true;
             self.open_streams(now, cx.env);
             if self.udp == Udp::Blocked || self.clients.values().any(Client::is_silent) {
-                self.news.push_back(News::Unreachable);
+                self.events.push_back(RelayEvent::Unreachable);
             }
         }
     }
 
     /// Requests another allocation in place of one that does not respond.
-    pub(super) fn fell_silent(&mut self, now: Instant, id: AllocationId) {
+    pub(super) fn on_unresponsive(&mut self, now: Instant, id: AllocationId) {
         if self.clients.get(&id).is_some_and(|client| !client.is_stream()) {
             self.udp = Udp::Blocked;
         }
-        self.retry = Some(now);
+        self.next_retry = Some(now);
     }
 
     /// Stops looking for a replacement, because a silent allocation has responded.
@@ -160,6 +159,6 @@ impl Relays {
         if is_enough {
             self.dial.cancel(env);
         }
-        self.news.push_back(News::Candidates);
+        self.events.push_back(RelayEvent::Candidates);
     }
 }

@@ -4,26 +4,25 @@
 //! a node as a different TURN user, so it rejects a Refresh from a later session with error 441
 //! (RFC 8656, section 8.2). Introductions are tied to sessions too, so after a node rejoins, peers
 //! with an allocation on the same server can no longer reach its old relayed address. The old
-//! allocation expires no later than its credential. Until it is gone, a second allocation from the
-//! same socket fails with error 437 (section 7.2).
+//! allocation expires no later than its credential. While it exists, any request for a second
+//! allocation from the same socket fails with error 437 (section 7.2).
 //!
 //! If no path uses the old allocation, it is released and a new one is created from the same
 //! socket. Otherwise, it is replaced as follows:
 //!
 //! 1. A second allocation is created over a stream.
 //! 2. The peers are introduced again so they can also reach the node at its new address.
-//! 3. Once no path depends on the old allocation, this node stops sending through it and stops
-//!    responding to connectivity checks on it. After one more introduction, the peers move off it
-//!    too.
+//! 3. Once no path depends on the old allocation, this node stops using it to send data or respond
+//!    to connectivity checks. One more introduction prompts the peers to stop using it too.
 //! 4. The old allocation is released. Until then, the node still accepts data through it.
 //!
-//! If an allocation uses a stream only because the UDP socket was occupied, it is later moved back
-//! to the socket in the same way.
+//! A replacement may end up on a stream simply because the UDP socket was occupied. The same
+//! procedure later moves it back to UDP.
 
 use std::time::{Duration, Instant};
 
 use super::client::Client;
-use super::{Context, News, Relays, Udp};
+use super::{Context, RelayEvent, Relays, Udp};
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
 use crate::small::SmallMap;
@@ -128,7 +127,7 @@ impl Relays {
         if is_needed && self.may_try(now) && could_be_better {
             self.allocate(now, cx);
         } else if is_needed && !self.has_allocation() {
-            self.want(now, cx);
+            self.ensure_allocation(now, cx);
         }
         let is_over = self.outgoing().is_empty() && !could_be_better;
         let look = if has_other && !is_over { POLL_INTERVAL } else { FAILED_POLL_INTERVAL };
@@ -141,17 +140,17 @@ impl Relays {
             return until <= now;
         }
         let Some(used) = used.filter(|_| has_other) else { return used.is_none() };
-        let asked = self.asked_at;
+        let asked = self.reintroduced_at;
         match used {
             Use::Replaceable if asked.is_some_and(|at| now < at + VALIDATION_TIME) => {}
             Use::Replaceable => {
                 self.retiring.insert(id, now + DRAIN_TIMEOUT);
-                self.settle();
-                self.news.push_back(News::Leave { id, all: true });
+                self.update_allocations();
+                self.events.push_back(RelayEvent::Leave { id, all: true });
             }
             Use::Needed if asked.is_none_or(|at| now >= at + REINTRODUCE_INTERVAL) => {
-                self.asked_at = Some(now);
-                self.news.push_back(News::Leave { id, all: false });
+                self.reintroduced_at = Some(now);
+                self.events.push_back(RelayEvent::Leave { id, all: false });
             }
             Use::Needed => {}
         }
@@ -163,8 +162,8 @@ impl Relays {
             client.end(env, now);
         }
         self.retiring.remove(&id);
-        self.lost(id);
+        self.report_lost(id);
         self.process_client_events(now, env);
-        self.news.push_back(News::Candidates);
+        self.events.push_back(RelayEvent::Candidates);
     }
 }

@@ -7,7 +7,7 @@ use std::iter::once;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use super::{Context, Demand, News, Relays, Server, Udp};
+use super::{Context, Demand, RelayEvent, Relays, Server, Udp};
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
 use crate::path::Allocations;
@@ -52,7 +52,7 @@ impl RelaySet {
     }
 
     /// The relay that has this allocation, or else the home relay.
-    pub(crate) fn of(&mut self, id: AllocationId) -> &mut Relays {
+    pub(crate) fn for_allocation(&mut self, id: AllocationId) -> &mut Relays {
         self.find(|relays| relays.clients.contains_key(&id))
     }
 
@@ -82,7 +82,7 @@ impl RelaySet {
             self.home.is_reserved = true;
             self.home.udp = self.udp_for_others();
             self.others.push(Other { relays: std::mem::replace(&mut self.home, relays), was_unused: false });
-            self.home.news.push_back(News::Candidates);
+            self.home.events.push_back(RelayEvent::Candidates);
         }
         self.home.set_server(home);
         for Other { relays, .. } in &mut self.others {
@@ -107,7 +107,7 @@ impl RelaySet {
     }
 
     /// Has an allocation made at a relay that was chosen for a pair.
-    pub(crate) fn want(&mut self, now: Instant, cx: &mut Context<'_>, server: &Server) {
+    pub(crate) fn ensure_allocation(&mut self, now: Instant, cx: &mut Context<'_>, server: &Server) {
         let udp = self.udp_for_others();
         if self.all().all(|relays| relays.key() != server.key()) && self.others.len() < MAX_OTHERS {
             let relays = Relays { server: Some(server.clone()), is_reserved: true, udp, ..Relays::default() };
@@ -117,8 +117,8 @@ impl RelaySet {
             if udp == Udp::Blocked {
                 relays.udp = udp;
             }
-            relays.need();
-            relays.want(now, cx);
+            relays.mark_needed();
+            relays.ensure_allocation(now, cx);
             // The relay may have been restarted.
             relays.verify(now, cx.env);
         }
@@ -135,7 +135,7 @@ impl RelaySet {
             if !std::mem::replace(was_unused, is_unused) || !is_unused {
                 return true;
             }
-            let is_over = relays.clients.is_empty() && relays.news.is_empty();
+            let is_over = relays.clients.is_empty() && relays.events.is_empty();
             relays.end_all(now, env);
             !is_over
         });
@@ -147,12 +147,12 @@ impl RelaySet {
     }
 
     /// The next change at any relay.
-    pub(crate) fn poll_news(&mut self) -> Option<News> {
+    pub(crate) fn poll_event(&mut self) -> Option<RelayEvent> {
         self.merge();
         self.all_mut().find_map(|relays| {
             // Paths find out themselves that a chosen relay is unreachable.
-            relays.news.retain(|news| !relays.is_reserved || *news != News::Unreachable);
-            relays.poll_news()
+            relays.events.retain(|event| !relays.is_reserved || *event != RelayEvent::Unreachable);
+            relays.poll_event()
         })
     }
 
@@ -199,8 +199,8 @@ impl RelaySet {
     }
 
     /// Notes a response over UDP, after which the other relays try UDP again too.
-    pub(crate) fn udp_works(&mut self, now: Instant, cx: &mut Context<'_>, is_needed: bool) {
+    pub(crate) fn on_udp_response(&mut self, now: Instant, cx: &mut Context<'_>, is_needed: bool) {
         self.all_mut().skip(1).for_each(|relays| relays.udp = Udp::Works);
-        self.home.udp_works(now, cx, is_needed);
+        self.home.on_udp_response(now, cx, is_needed);
     }
 }

@@ -3,14 +3,14 @@
 //! This module decides when to [dial](super::dial) a stream to the relay and reacts when a stream
 //! opens or closes.
 //!
-//! The server's welcome message includes a nonce, so the first request on a stream needs no
+//! The server's welcome message includes a nonce, so the first request on a stream skips the
 //! authentication challenge. On a network that blocks UDP, this lets a node get a relayed address
 //! in two round trips over TCP or three over TLS, including connection setup.
 
 use std::time::{Duration, Instant};
 
 use super::client::{Access, Client};
-use super::{MAX_ALLOCATIONS, News, Relays, Server, UNUSED_LIFETIME, Udp};
+use super::{MAX_ALLOCATIONS, RelayEvent, Relays, Server, UNUSED_LIFETIME, Udp};
 use crate::api::{AllocationId, Output, Socket, StreamId};
 use crate::env::Env;
 use crate::stun::{Credential, MAX_ECHO_LEN};
@@ -35,7 +35,7 @@ impl Relays {
             self.dial.is_running() || self.clients.values().any(|client| self.is_lasting_stream(client));
         if is_needed && !has_one && self.may_try(now) && self.clients.len() < MAX_ALLOCATIONS {
             self.open_streams(now, env);
-            self.review = Some(now + UNUSED_LIFETIME);
+            self.review_at = Some(now + UNUSED_LIFETIME);
         }
     }
 
@@ -64,8 +64,8 @@ impl Relays {
     /// Schedules a retry if all transports have failed.
     fn note_dial_failure(&mut self, now: Instant) {
         if !self.has_allocation() {
-            self.retry = Some(self.recovery.retry_at(now, STREAM_RETRY_DELAY, false));
-            self.news.extend((self.udp == Udp::Blocked).then_some(News::Unreachable));
+            self.next_retry = Some(self.recovery.retry_at(now, STREAM_RETRY_DELAY, false));
+            self.events.extend((self.udp == Udp::Blocked).then_some(RelayEvent::Unreachable));
         }
     }
 
@@ -100,11 +100,11 @@ impl Relays {
     /// A peer asks for this node, and the server can't tell where it is. If that is because UDP has not answered,
     /// a stream is opened as well, as on the side that asks.
     pub(crate) fn wanted(&mut self, now: Instant, env: &mut Env) {
-        self.need();
+        self.mark_needed();
         self.verify(now, env);
         if matches!(self.udp, Udp::Waiting { .. } | Udp::Blocked) && self.may_try(now) && !self.has_stream() {
             self.open_streams(now, env);
-            self.review = Some(now + UNUSED_LIFETIME);
+            self.review_at = Some(now + UNUSED_LIFETIME);
         }
     }
 

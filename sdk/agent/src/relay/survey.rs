@@ -1,7 +1,7 @@
 //! Measures the round-trip time to every relay using STUN Binding requests.
 //!
 //! The requests are sent from a separate socket. If UDP is blocked, they are sent over streams,
-//! which are [dialed](super::dial) in the same way as for an allocation.
+//! which are [opened](super::dial) the same way as streams for allocations.
 //!
 //! Measurement rounds have no dedicated timer. Once a round is due, it starts the next time the
 //! agent handles an event. On an idle node, that is the next keepalive.

@@ -1,17 +1,18 @@
-//! Lowers the rank of candidate pairs that either node wants to avoid.
+//! Deprioritizes candidate pairs that drop data or use a less preferred transport.
 //!
 //! The nodes tell each other which pairs they are avoiding and why, so both move off a pair
 //! together.
 //!
-//! Normally, reaching a relay over UDP is preferred to reaching it over a stream. However, while a
-//! relayed pair is a black hole (it passes connectivity checks but drops data), both nodes prefer
-//! streams, because neither can tell which uplink is dropping the packets.
+//! Normally, reaching a relay over UDP is preferred to reaching it over a stream. This changes if a
+//! relayed pair turns out to be a black hole, meaning it passes connectivity checks but drops data.
+//! The nodes cannot tell whose uplink is dropping the packets, so both prefer streams while the
+//! problem lasts.
 
 use std::time::Instant;
 
 use meetpoint_proto::explain::BlackHole;
 
-use super::{Change, Pairs, Valid};
+use super::{Change, Pairs, ValidPair};
 use crate::api::{CandidatePair, PathKind};
 use crate::stun::Avoidance;
 
@@ -23,7 +24,7 @@ pub(super) enum Penalty {
     BlackHole,
 }
 
-impl Valid {
+impl ValidPair {
     fn avoidances(&self) -> impl Iterator<Item = Avoidance> {
         self.own_avoidance.into_iter().chain(self.peer_avoidance)
     }
@@ -63,7 +64,7 @@ impl Pairs {
     pub(crate) fn black_hole(&self) -> Option<BlackHole> {
         self.is_udp_avoided()
             .then_some(BlackHole::Data)
-            .or_else(|| self.valid.values().find_map(Valid::black_hole))
+            .or_else(|| self.valid.values().find_map(ValidPair::black_hole))
     }
 
     /// The pairs that have dropped this side's probes.
@@ -80,7 +81,7 @@ impl Pairs {
 
     /// Whether either side avoids all UDP.
     pub(crate) fn is_udp_avoided(&self) -> bool {
-        let peer_avoids = |valid: &Valid| {
+        let peer_avoids = |valid: &ValidPair| {
             matches!(
                 valid.peer_avoidance,
                 Some(Avoidance::OtherPairs | Avoidance::BlackHole(BlackHole::Data))
@@ -91,7 +92,7 @@ impl Pairs {
 
     /// Whether UDP to the relay is of no use.
     pub(crate) fn needs_stream(&self) -> bool {
-        let is_black_hole = |valid: &Valid| {
+        let is_black_hole = |valid: &ValidPair| {
             valid.drops_long_packets || matches!(valid.peer_avoidance, Some(Avoidance::BlackHole(_)))
         };
         self.is_udp_avoided()
@@ -109,7 +110,7 @@ impl Pairs {
     }
 
     fn penalty(&self, pair: CandidatePair) -> Option<Penalty> {
-        self.valid.get(&pair).map(Valid::penalty)
+        self.valid.get(&pair).map(ValidPair::penalty)
     }
 
     /// Notes this side's verdict on a pair. A new one goes to the peer at once.

@@ -33,7 +33,7 @@ impl Pairs {
         let Some(valid) = self.valid.get(&answer.pair).filter(|valid| self.is_chosen(valid.via)) else {
             return;
         };
-        let Some(cost) = self.quality.costs.get_mut(valid.place) else { return };
+        let Some(cost) = self.quality.costs.get_mut(valid.relay_rank) else { return };
         let sample = answer.rtt + LOSS_COST * valid.unanswered.saturating_sub(1).min(MAX_LOSSES);
         *cost = smooth(*cost, sample);
         let [relay, standby] = self.quality.costs;
@@ -43,12 +43,12 @@ impl Pairs {
             return;
         }
         self.quality.suspected_since.get_or_insert(now);
-        self.quality.turns += usize::from(self.quality.turns % 2 == valid.place);
+        self.quality.turns += usize::from(self.quality.turns % 2 == valid.relay_rank);
         let standby = self
             .valid
             .iter()
-            .find(|(_, other)| other.place == 1 && other.unanswered == 0 && self.is_chosen(other.via));
-        if let Some((pair, _)) = standby.filter(|_| valid.place == 0) {
+            .find(|(_, other)| other.relay_rank == 1 && other.unanswered == 0 && self.is_chosen(other.via));
+        if let Some((pair, _)) = standby.filter(|_| valid.relay_rank == 0) {
             self.consent.set(*pair, Some(now));
         }
     }

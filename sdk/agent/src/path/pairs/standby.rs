@@ -1,4 +1,5 @@
-//! Ranks relayed pairs by the server's choice of relays and fails over to the standby relay.
+//! Ranks relayed candidate pairs according to the server's relay preferences, and handles failover
+//! to the standby relay.
 //!
 //! The relay forwards connectivity checks just like data, so the checks also catch a relay that
 //! responds to its clients but no longer forwards their traffic.
@@ -6,7 +7,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use super::{CONSENT_RETRY_INTERVAL, Change, DOUBTFUL_UNANSWERED, Pairs, Quality, Valid};
+use super::{CONSENT_RETRY_INTERVAL, Change, FAILOVER_THRESHOLD, Pairs, Quality, ValidPair};
 use crate::api::{AllocationId, Base, CandidatePair, PathKind};
 
 /// The time between two checks of a relay that carries data while another one is on standby.
@@ -29,15 +30,15 @@ impl Via {
     }
 
     /// The place among the chosen relays. Other relays, and pairs through two different ones, come last.
-    pub(super) fn place(self, chosen: &[IpAddr]) -> usize {
+    pub(super) fn relay_rank(self, chosen: &[IpAddr]) -> usize {
         let only = self.relay().filter(|relay| self.0[1].is_none_or(|other| other == *relay));
         chosen.iter().position(|relay| Some(*relay) == only).unwrap_or(chosen.len())
     }
 }
 
-impl Valid {
+impl ValidPair {
     fn works(&self) -> bool {
-        self.is_ready && self.unanswered < DOUBTFUL_UNANSWERED
+        self.is_ready && self.unanswered < FAILOVER_THRESHOLD
     }
 }
 
@@ -50,10 +51,10 @@ impl Pairs {
     pub(crate) fn set_chosen(&mut self, now: Instant, chosen: Vec<IpAddr>) -> Change {
         let has_moved = self.is_at_chosen_relay();
         for (pair, valid) in self.valid.iter_mut().filter(|(_, valid)| valid.kind == PathKind::Relayed) {
-            let was_left = has_moved && valid.place == self.chosen.len();
-            valid.place = valid.via.place(&chosen);
-            if was_left && valid.place < chosen.len() {
-                valid.unanswered = DOUBTFUL_UNANSWERED;
+            let was_left = has_moved && valid.relay_rank == self.chosen.len();
+            valid.relay_rank = valid.via.relay_rank(&chosen);
+            if was_left && valid.relay_rank < chosen.len() {
+                valid.unanswered = FAILOVER_THRESHOLD;
                 self.consent.set(*pair, Some(now));
             }
         }
@@ -63,10 +64,10 @@ impl Pairs {
     }
 
     pub(crate) fn is_chosen(&self, via: Via) -> bool {
-        via.place(&self.chosen) < self.chosen.len()
+        via.relay_rank(&self.chosen) < self.chosen.len()
     }
 
-    fn selected_valid(&self) -> Option<&Valid> {
+    fn selected_valid(&self) -> Option<&ValidPair> {
         self.valid.get(&self.selected?)
     }
 
@@ -85,15 +86,16 @@ impl Pairs {
 
     /// Whether a pair may take over from an allocation that is replaced. At a chosen relay only this node's next allocation there
     /// may, because all others may be replaced at the same moment.
-    pub(super) fn may_succeed(&self, id: AllocationId, pair: CandidatePair, valid: &Valid) -> bool {
+    pub(super) fn can_replace(&self, id: AllocationId, pair: CandidatePair, valid: &ValidPair) -> bool {
         let mut former =
             self.valid.iter().filter(|(old, valid)| old.base == Base::Relay(id) && self.is_chosen(valid.via));
-        former.all(|(_, old)| matches!(pair.base, Base::Relay(_)) && old.place == valid.place)
+        former.all(|(_, old)| matches!(pair.base, Base::Relay(_)) && old.relay_rank == valid.relay_rank)
     }
 
     /// The chosen relays through which no pair works.
     pub(crate) fn missing_relays(&self) -> impl Iterator<Item = IpAddr> + '_ {
-        let works = |relay| self.valid.values().any(|valid| valid.works() && valid.via.place(&[relay]) == 0);
+        let works =
+            |relay| self.valid.values().any(|valid| valid.works() && valid.via.relay_rank(&[relay]) == 0);
         self.chosen.iter().copied().filter(move |relay| !works(*relay))
     }
 
@@ -105,7 +107,7 @@ impl Pairs {
 
     /// Whether the pair carries data that another relay could take over.
     fn is_watched(&self, now: Instant, pair: CandidatePair) -> bool {
-        let is_standby = |valid: &Valid| valid.works() && valid.via.relay() != self.selected_relay();
+        let is_standby = |valid: &ValidPair| valid.works() && valid.via.relay() != self.selected_relay();
         !self.chosen.is_empty()
             && self.selected == Some(pair)
             && self.is_busy(now)
@@ -119,7 +121,7 @@ impl Pairs {
     }
 
     /// Repeats the check of a watched pair early. If the pair stays silent, all pairs through its relay are doubted with it.
-    pub(super) fn doubt_relay(&mut self, now: Instant, pair: CandidatePair) {
+    pub(super) fn on_relay_check_due(&mut self, now: Instant, pair: CandidatePair) {
         let Some(watched) = self.valid.get(&pair).filter(|_| self.is_watched(now, pair)) else { return };
         if watched.works() {
             let wait = (watched.smoothed * 5 / 4).clamp(MIN_RETRY_INTERVAL, CONSENT_RETRY_INTERVAL);
@@ -128,7 +130,7 @@ impl Pairs {
         let Some(relay) = watched.via.relay() else { return };
         for (other, valid) in self.valid.iter_mut() {
             if valid.works() && valid.via.0.contains(&Some(relay)) {
-                valid.unanswered = DOUBTFUL_UNANSWERED;
+                valid.unanswered = FAILOVER_THRESHOLD;
                 self.consent.set(*other, Some(now));
             }
         }

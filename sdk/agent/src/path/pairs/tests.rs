@@ -41,7 +41,7 @@ fn only_a_clearly_quicker_pair_is_selected_at_once() {
     for (answers, expect) in cases {
         let (mut pairs, now) = (pairs(), start_of_time());
         for &(n, rtt_ms) in *answers {
-            pairs.answered(now, &answer(n, rtt_ms), MS);
+            pairs.on_response(now, &answer(n, rtt_ms), MS);
         }
         assert_eq!(pairs.selected, Some(pair(*expect)), "{answers:?}");
     }
@@ -52,10 +52,10 @@ fn only_a_clearly_quicker_pair_is_selected_at_once() {
 fn slightly_quicker_pair_is_selected_after_a_while() {
     for (rtt_ms, expect) in [(34, 2), (37, 1)] {
         let (mut pairs, start) = (pairs(), start_of_time());
-        pairs.answered(start, &by(relayed(1), 40), MS);
+        pairs.on_response(start, &by(relayed(1), 40), MS);
         for second in 0..=60 {
             assert_eq!(pairs.selected, Some(relayed(1)), "after {second} s");
-            pairs.answered(start + Duration::from_secs(second), &by(relayed(2), rtt_ms), MS);
+            pairs.on_response(start + Duration::from_secs(second), &by(relayed(2), rtt_ms), MS);
         }
         assert_eq!(pairs.selected, Some(relayed(expect)), "{rtt_ms} ms");
     }
@@ -70,18 +70,18 @@ fn silent_pair_is_dropped_and_another_takes_over() {
 
 fn dies_within(is_busy: bool, most: Duration) {
     let (mut pairs, start) = (pairs(), start_of_time());
-    let first = pairs.answered(start, &answer(1, 20), 7 * MS);
+    let first = pairs.on_response(start, &answer(1, 20), 7 * MS);
     assert!(matches!(first, Change::Selected(path) if path.pair == pair(1) && path.elapsed == 7 * MS));
-    pairs.answered(start, &answer(2, 25), MS);
+    pairs.on_response(start, &answer(2, 25), MS);
     if is_busy {
-        pairs.busy(start);
+        pairs.mark_busy(start);
     }
     let mut now = start;
     while pairs.is_valid(pair(1)) {
         now = pairs.deadline().unwrap();
         while let Some((due, _)) = pairs.next_consent(now) {
             if due == pair(2) {
-                pairs.answered(now, &answer(2, 25), MS);
+                pairs.on_response(now, &answer(2, 25), MS);
             }
         }
     }
@@ -114,15 +114,15 @@ fn idle_nodes_keep_the_same_one_of_two_relayed_pairs() {
         pairs.add_relay(by_peers.remote);
         let mut now = start_of_time();
         for (pair, rtt_ms) in [(by_own, 40), (by_peers, 41)] {
-            pairs.answered(now, &by(pair, rtt_ms), MS);
+            pairs.on_response(now, &by(pair, rtt_ms), MS);
         }
         for _ in 0..8 {
             if is_busy {
-                pairs.busy(now);
+                pairs.mark_busy(now);
             }
             now = pairs.deadline().unwrap();
             while let Some((due, _)) = pairs.next_consent(now) {
-                pairs.answered(now, &by(due, 40), MS);
+                pairs.on_response(now, &by(due, 40), MS);
             }
         }
         let kept = [by_own, by_peers].map(|pair| pairs.is_valid(pair));
@@ -148,7 +148,7 @@ fn direct_beats_relayed_and_ipv6_beats_ipv4_at_equal_cost() {
     for (answers, expect) in cases {
         let (mut pairs, now) = (pairs(), start_of_time());
         for &(pair, rtt_ms) in *answers {
-            pairs.answered(now, &by(pair, rtt_ms), MS);
+            pairs.on_response(now, &by(pair, rtt_ms), MS);
         }
         assert_eq!(pairs.selected, Some(*expect), "{answers:?}");
     }
@@ -159,9 +159,9 @@ fn direct_beats_relayed_and_ipv6_beats_ipv4_at_equal_cost() {
 fn pair_to_the_peers_relay_counts_as_relayed() {
     let (mut pairs, now) = (pairs(), start_of_time());
     pairs.add_relay(pair(1).remote);
-    let change = pairs.answered(now, &by(pair(1), 5), MS);
+    let change = pairs.on_response(now, &by(pair(1), 5), MS);
     assert!(matches!(change, Change::Selected(path) if path.kind == PathKind::Relayed), "{change:?}");
-    let change = pairs.answered(now, &by(pair(2), 50), 9 * MS);
+    let change = pairs.on_response(now, &by(pair(2), 50), 9 * MS);
     let is_direct = |path: Path| (path.kind, path.elapsed) == (PathKind::Direct, 9 * MS);
     assert!(matches!(change, Change::Selected(path) if is_direct(path)), "{change:?}");
 }
@@ -170,8 +170,8 @@ fn pair_to_the_peers_relay_counts_as_relayed() {
 fn relayed_pair_is_used_once_it_has_a_channel() {
     let (mut pairs, now) = (pairs(), start_of_time());
     let unready = CheckResponse { is_ready: false, ..by(relayed(1), 5) };
-    assert_eq!((pairs.answered(now, &unready, MS), pairs.selected().is_some()), (Change::None, false));
-    assert!(matches!(pairs.ready(relayed(1)), Change::Selected(path) if path.pair == relayed(1)));
+    assert_eq!((pairs.on_response(now, &unready, MS), pairs.selected().is_some()), (Change::None, false));
+    assert!(matches!(pairs.mark_ready(relayed(1)), Change::Selected(path) if path.pair == relayed(1)));
     assert_eq!(pairs.allocation_lost(AllocationId(1)), Change::Lost);
 }
 
@@ -179,8 +179,8 @@ fn relayed_pair_is_used_once_it_has_a_channel() {
 #[test]
 fn relay_takes_over_while_the_direct_pair_is_silent() {
     let (mut pairs, start) = (pairs(), start_of_time());
-    pairs.answered(start, &by(relayed(1), 50), MS);
-    pairs.answered(start, &by(pair(2), 20), MS);
+    pairs.on_response(start, &by(relayed(1), 50), MS);
+    pairs.on_response(start, &by(pair(2), 20), MS);
     let (mut now, mut first) = (start, None);
     while pairs.kind() == Some(PathKind::Direct) {
         now = pairs.deadline().unwrap();
@@ -188,39 +188,43 @@ fn relay_takes_over_while_the_direct_pair_is_silent() {
             if due == pair(2) {
                 first.get_or_insert(now);
             } else {
-                pairs.answered(now, &by(due, 50), MS);
+                pairs.on_response(now, &by(due, 50), MS);
             }
         }
         pairs.select();
     }
     assert!(now - first.unwrap() <= 2000 * MS, "{:?}", now - first.unwrap());
     assert_eq!(pairs.selected, Some(relayed(1)));
-    pairs.answered(now, &by(pair(2), 20), MS);
+    pairs.on_response(now, &by(pair(2), 20), MS);
     assert_eq!(pairs.selected, Some(pair(2)));
 }
 
 #[test]
 fn relayed_pairs_end_when_a_direct_one_has_lasted() {
     let (mut pairs, start) = (pairs(), start_of_time());
-    pairs.answered(start, &by(relayed(1), 50), MS);
-    pairs.answered(start, &by(pair(2), 20), MS);
+    pairs.on_response(start, &by(relayed(1), 50), MS);
+    pairs.on_response(start, &by(pair(2), 20), MS);
     while pairs.uses_any_allocation() {
         let now = pairs.deadline().unwrap();
         while let Some((due, _)) = pairs.next_consent(now) {
-            pairs.answered(now, &by(due, 30), MS);
+            pairs.on_response(now, &by(due, 30), MS);
         }
         assert!(now <= start + RELAY_STANDBY_TIME + KEEPALIVE, "it has been kept for too long");
     }
     let now = pairs.deadline().unwrap();
-    assert!(now >= start + RELAY_STANDBY_TIME && !pairs.wants(now, relayed(1)) && pairs.wants(now, pair(3)));
+    assert!(
+        now >= start + RELAY_STANDBY_TIME
+            && !pairs.should_check(now, relayed(1))
+            && pairs.should_check(now, pair(3))
+    );
 }
 
 #[test]
 fn small_changes_of_the_round_trip_are_not_reported() {
     let (mut pairs, now) = (pairs(), start_of_time());
-    assert!(matches!(pairs.answered(now, &answer(1, 20), MS), Change::Selected(_)));
-    assert_eq!(pairs.answered(now, &answer(1, 21), MS), Change::None);
-    assert!(matches!(pairs.answered(now, &answer(1, 90), MS), Change::Selected(_)));
+    assert!(matches!(pairs.on_response(now, &answer(1, 20), MS), Change::Selected(_)));
+    assert_eq!(pairs.on_response(now, &answer(1, 21), MS), Change::None);
+    assert!(matches!(pairs.on_response(now, &answer(1, 90), MS), Change::Selected(_)));
 }
 
 /// Neither the number of pairs nor their age keeps out a pair that has just proven itself.
@@ -228,9 +232,9 @@ fn small_changes_of_the_round_trip_are_not_reported() {
 fn silent_pair_makes_room_for_one_that_answers() {
     let (mut pairs, start) = (pairs(), start_of_time());
     for n in 1..=4 {
-        pairs.answered(start, &answer(n, 20), MS);
+        pairs.on_response(start, &answer(n, 20), MS);
     }
-    pairs.answered(start, &answer(5, 20), MS);
+    pairs.on_response(start, &answer(5, 20), MS);
     let has = |pairs: &Pairs, n| pairs.is_valid(answer(n, 20).pair);
     assert!(!has(&pairs, 5), "all of them answer");
     let mut now = start;
@@ -238,10 +242,10 @@ fn silent_pair_makes_room_for_one_that_answers() {
         now = pairs.deadline().unwrap();
         while let Some((pair, _)) = pairs.next_consent(now) {
             if pair != answer(2, 20).pair {
-                pairs.answered(now, &CheckResponse { pair, ..answer(1, 20) }, MS);
+                pairs.on_response(now, &CheckResponse { pair, ..answer(1, 20) }, MS);
             }
         }
-        pairs.answered(now, &answer(6, 20), MS);
+        pairs.on_response(now, &answer(6, 20), MS);
     }
     assert!(has(&pairs, 6) && !has(&pairs, 2));
     assert!([1, 3, 4].into_iter().all(|n| has(&pairs, n)));
@@ -252,11 +256,11 @@ fn silent_pair_makes_room_for_one_that_answers() {
 #[test]
 fn unanswered_data_triggers_a_check_at_once() {
     let (mut pairs, start) = (pairs(), start_of_time());
-    pairs.answered(start, &answer(1, 20), MS);
+    pairs.on_response(start, &answer(1, 20), MS);
     let now = start + Duration::from_secs(1);
     assert!(pairs.next_consent(now).is_none());
-    pairs.unheard(now);
+    pairs.check_selected_if_responsive(now);
     assert_eq!(pairs.next_consent(now), Some((pair(1), 1)));
-    pairs.unheard(now);
+    pairs.check_selected_if_responsive(now);
     assert!(pairs.next_consent(now).is_none(), "it has half a second to answer");
 }

@@ -1,18 +1,18 @@
 //! Manages an allocation's permissions and channels, and sends data to its peers.
 //!
-//! The relay only forwards a peer's packets after the node has created a permission for that peer.
-//! A candidate pair that carries more than connectivity checks also gets a channel, and refreshing
-//! the channel refreshes the permission too (RFC 8656, section 12). A peer is removed if nothing
-//! has been sent to it for a while.
+//! The relay drops a peer's packets until the node has created a permission for that peer. A
+//! candidate pair that will carry application data also gets a channel. Refreshing the channel
+//! refreshes the permission too (RFC 8656, section 12). A peer is removed if nothing has been sent
+//! to it for a while.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_stun::{channel_header, read_channel_data};
 
-use super::{Client, News, Timer};
+use super::{Client, ClientEvent, Timer};
 use crate::env::Env;
-use crate::stun::{self, Ask};
+use crate::stun::{self, TurnRequest};
 
 /// How often a permission or channel is refreshed. A permission lasts 300 s (RFC 8656, section 9),
 /// and a channel lasts longer.
@@ -64,11 +64,12 @@ impl Client {
         }
 
         if !new_peers.is_empty() {
-            self.start_request(env, now, Ask::Permit(new_peers), 0);
+            self.start_request(env, now, TurnRequest::Permit(new_peers), 0);
         }
     }
 
-    /// Requests a channel to a peer. [`News::Bound`] is reported once the server confirms it.
+    /// Requests a channel to a peer. [`ClientEvent::Bound`] is reported once the server confirms
+    /// it.
     pub(crate) fn bind(&mut self, env: &mut Env, now: Instant, remote: SocketAddr) {
         if !self.can_reach(remote) || (self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&remote)) {
             return;
@@ -89,7 +90,7 @@ impl Client {
         }
         self.numbers.insert(number, remote);
 
-        self.start_request(env, now, Ask::Bind { number, peer: remote }, 0);
+        self.start_request(env, now, TurnRequest::Bind { number, peer: remote }, 0);
     }
 
     /// Returns the number of the channel to this peer, if one is bound.
@@ -171,7 +172,7 @@ impl Client {
             && !channel.is_bound
         {
             channel.is_bound = true;
-            self.news.push_back(News::Bound { remote });
+            self.events.push_back(ClientEvent::Bound { remote });
         }
     }
 
@@ -188,8 +189,8 @@ impl Client {
 
         peer.has_pending_request = true;
         let request = match peer.channel {
-            Some(Channel { number, .. }) => Ask::Bind { number, peer: remote },
-            None => Ask::Permit(vec![remote]),
+            Some(Channel { number, .. }) => TurnRequest::Bind { number, peer: remote },
+            None => TurnRequest::Permit(vec![remote]),
         };
         self.start_request(env, now, request, 0);
     }
@@ -199,7 +200,7 @@ impl Client {
             self.numbers.remove(&channel.number);
             self.past_channels.push_front((remote, channel.number));
             self.past_channels.truncate(MAX_PAST_CHANNELS);
-            self.news.push_back(News::Forgotten { remote });
+            self.events.push_back(ClientEvent::PeerRemoved { remote });
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Handles the TURN client's responses and request timeouts.
+//! Handles TURN responses and request timeouts.
 //!
 //! A server may redirect the client to another server with error 300 (Try Alternate, RFC 8489,
-//! section 10). The client only follows a redirect if the response is authenticated, the target was
-//! listed in the welcome message, and the target has not been tried before. Redirects are never
+//! section 10). For the client to follow a redirect, the response must be authenticated, and the
+//! target must be an untried address from the server's welcome message. Redirects are never
 //! followed on a stream, because only the driver can open a stream and verify the server's
 //! identity.
 
@@ -12,9 +12,11 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::addr;
 
 use super::peers::{PEER_RETRY_DELAY, PERMISSION_REFRESH_INTERVAL};
-use super::{Client, FIRST_RTO, News, Phase, REFUSED_RETRY_DELAY, RETRY_DELAY, TIMED_OUT, Transaction};
+use super::{
+    Client, ClientEvent, FIRST_RTO, Phase, REFUSED_RETRY_DELAY, RETRY_DELAY, TIMED_OUT, Transaction,
+};
 use crate::env::Env;
-use crate::stun::{Ask, Class, Datagram, TransactionId};
+use crate::stun::{Class, Datagram, TransactionId, TurnRequest};
 
 /// Maximum number of consecutive challenges. Beyond this, the server is assumed to have rejected
 /// the credential.
@@ -81,9 +83,15 @@ impl Client {
     }
 
     /// Handles an authenticated success response to `request`.
-    fn handle_success(&mut self, env: &mut Env, now: Instant, request: &Ask, response: &Datagram<'_>) {
+    fn handle_success(
+        &mut self,
+        env: &mut Env,
+        now: Instant,
+        request: &TurnRequest,
+        response: &Datagram<'_>,
+    ) {
         match (request, self.phase) {
-            (Ask::Allocate { .. }, Phase::Allocating) => {
+            (TurnRequest::Allocate { .. }, Phase::Allocating) => {
                 for relayed in response.relayed() {
                     self.relayed[usize::from(relayed.is_ipv6())].get_or_insert(relayed);
                 }
@@ -95,25 +103,25 @@ impl Client {
                 self.phase = Phase::Granted;
                 self.ticket = response.mobility_ticket().map(<[u8]>::to_vec);
                 self.schedule_refresh(env, now, response.lifetime());
-                self.news.push_back(News::Granted);
+                self.events.push_back(ClientEvent::Granted);
             }
-            (Ask::Refresh(_), Phase::Clearing) => {
+            (TurnRequest::Refresh(_), Phase::Clearing) => {
                 self.phase = Phase::Allocating;
                 self.allocate(env, now);
             }
-            (Ask::Refresh(_), Phase::Closing) => self.phase = Phase::Closed,
-            (Ask::Refresh(_), Phase::Granted) => self.schedule_refresh(env, now, response.lifetime()),
-            (Ask::Follow { .. }, Phase::Granted) => {
+            (TurnRequest::Refresh(_), Phase::Closing) => self.phase = Phase::Closed,
+            (TurnRequest::Refresh(_), Phase::Granted) => self.schedule_refresh(env, now, response.lifetime()),
+            (TurnRequest::Follow { .. }, Phase::Granted) => {
                 self.ticket = response.mobility_ticket().map(<[u8]>::to_vec);
                 self.schedule_refresh(env, now, response.lifetime());
-                self.news.push_back(News::Followed);
+                self.events.push_back(ClientEvent::Moved);
             }
-            (Ask::Permit(peers), Phase::Granted) => {
+            (TurnRequest::Permit(peers), Phase::Granted) => {
                 for &peer in peers {
                     self.schedule_peer_refresh(peer, now + PERMISSION_REFRESH_INTERVAL);
                 }
             }
-            (Ask::Bind { peer, .. }, Phase::Granted) => {
+            (TurnRequest::Bind { peer, .. }, Phase::Granted) => {
                 self.schedule_peer_refresh(*peer, now + PERMISSION_REFRESH_INTERVAL);
                 self.handle_channel_bound(*peer);
             }
@@ -124,7 +132,8 @@ impl Client {
     /// Follows a redirect if it is allowed, and treats it as an error otherwise.
     fn handle_redirect(&mut self, env: &mut Env, now: Instant, response: &Datagram<'_>) {
         let transaction = self.transactions.get(&response.id());
-        let is_allocate = transaction.is_some_and(|pending| matches!(pending.request, Ask::Allocate { .. }));
+        let is_allocate =
+            transaction.is_some_and(|pending| matches!(pending.request, TurnRequest::Allocate { .. }));
         let to = match response.alternate_server().map(addr::unmap) {
             Some(to) if is_allocate && self.may_redirect_to(to) => to,
             _ => {
@@ -137,7 +146,8 @@ impl Client {
         self.redirected_from.push(self.access.server);
         self.access.server = to;
 
-        // The nonce is only valid on the previous server, so the new one sends its own challenge.
+        // The nonce is only valid on the previous server, so the new server will send its own
+        // challenge.
         self.credential = None;
         self.allocate(env, now);
     }
@@ -162,56 +172,60 @@ impl Client {
 
         match (request, code) {
             // 437 (Allocation Mismatch): delete the stale allocation on this socket, then retry.
-            (Ask::Allocate { .. }, 437) if !self.has_cleared => {
+            (TurnRequest::Allocate { .. }, 437) if !self.has_cleared => {
                 self.has_cleared = true;
                 self.phase = Phase::Clearing;
-                self.start_request(env, now, Ask::Refresh(Duration::ZERO), 0);
+                self.start_request(env, now, TurnRequest::Refresh(Duration::ZERO), 0);
             }
             // The stale allocation was already gone.
-            (Ask::Refresh(_), 437) if self.phase == Phase::Clearing => {
+            (TurnRequest::Refresh(_), 437) if self.phase == Phase::Clearing => {
                 self.phase = Phase::Allocating;
                 self.allocate(env, now);
             }
             // 405 (Mobility Forbidden): the server supports mobility, but not for this client.
-            (Ask::Allocate { is_mobile: true }, 405) => {
-                self.start_request(env, now, Ask::Allocate { is_mobile: false }, 0);
+            (TurnRequest::Allocate { is_mobile: true }, 405) => {
+                self.start_request(env, now, TurnRequest::Allocate { is_mobile: false }, 0);
             }
             // The server has no allocation for this address. The node's address may have changed,
             // so these three arms try to move the allocation with the mobility ticket.
-            (Ask::Refresh(_), 437) if self.phase == Phase::Granted && self.try_move(env, now) => {}
-            (Ask::Permit(peers), 437) if self.phase == Phase::Granted && self.ticket.is_some() => {
+            (TurnRequest::Refresh(_), 437) if self.phase == Phase::Granted && self.try_move(env, now) => {}
+            (TurnRequest::Permit(peers), 437) if self.phase == Phase::Granted && self.ticket.is_some() => {
                 for peer in peers {
                     self.schedule_peer_refresh(peer, now + FIRST_RTO);
                 }
                 self.probe(env, now);
             }
-            (Ask::Bind { peer, .. }, 437) if self.phase == Phase::Granted && self.ticket.is_some() => {
+            (TurnRequest::Bind { peer, .. }, 437)
+                if self.phase == Phase::Granted && self.ticket.is_some() =>
+            {
                 self.schedule_peer_refresh(peer, now + FIRST_RTO);
                 self.probe(env, now);
             }
-            (Ask::Refresh(_), _) if self.phase == Phase::Closing => self.phase = Phase::Closed,
+            (TurnRequest::Refresh(_), _) if self.phase == Phase::Closing => self.phase = Phase::Closed,
             // The allocation is gone, and a new one can be requested immediately.
-            (Ask::Follow { .. }, 405 | 437) | (Ask::Refresh(_), 437) => self.fail(Duration::ZERO),
-            (Ask::Allocate { .. } | Ask::Refresh(_) | Ask::Follow { .. }, code) => {
+            (TurnRequest::Follow { .. }, 405 | 437) | (TurnRequest::Refresh(_), 437) => {
+                self.fail(Duration::ZERO)
+            }
+            (TurnRequest::Allocate { .. } | TurnRequest::Refresh(_) | TurnRequest::Follow { .. }, code) => {
                 self.fail(retry_delay(code));
             }
             // Without a mobility ticket, 437 means that the allocation is gone.
-            (Ask::Permit(_) | Ask::Bind { .. }, 437) => self.fail(Duration::ZERO),
+            (TurnRequest::Permit(_) | TurnRequest::Bind { .. }, 437) => self.fail(Duration::ZERO),
             // A single peer may have caused the error, so retry each one separately.
-            (Ask::Permit(peers), _) if peers.len() > 1 => {
+            (TurnRequest::Permit(peers), _) if peers.len() > 1 => {
                 for peer in peers {
-                    self.start_request(env, now, Ask::Permit(vec![peer]), 0);
+                    self.start_request(env, now, TurnRequest::Permit(vec![peer]), 0);
                 }
             }
-            (Ask::Permit(peers), _) => {
+            (TurnRequest::Permit(peers), _) => {
                 for peer in peers {
                     self.schedule_peer_refresh(peer, now + PEER_RETRY_DELAY);
                 }
             }
-            (Ask::Bind { peer, .. }, _) => self.schedule_peer_refresh(peer, now + PEER_RETRY_DELAY),
+            (TurnRequest::Bind { peer, .. }, _) => self.schedule_peer_refresh(peer, now + PEER_RETRY_DELAY),
         }
 
-        self.last_error = self.is_over().then_some(code);
+        self.last_error = self.is_closed().then_some(code);
     }
 
     /// Returns whether the relay responded with an error, as opposed to being unreachable.

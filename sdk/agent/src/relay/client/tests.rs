@@ -122,7 +122,7 @@ impl Rig {
     }
 
     /// Carries datagrams until neither side says more; the client's news.
-    fn carry(&mut self, client: &mut Client) -> Vec<News> {
+    fn carry(&mut self, client: &mut Client) -> Vec<ClientEvent> {
         loop {
             let mut answers = Vec::new();
             while let Some(output) = self.env.pop() {
@@ -138,7 +138,7 @@ impl Rig {
                 }
             }
             if answers.is_empty() {
-                return std::iter::from_fn(|| client.poll_news()).collect();
+                return std::iter::from_fn(|| client.poll_event()).collect();
             }
             for answer in answers {
                 self.newest.clone_from(&answer);
@@ -166,7 +166,7 @@ impl Rig {
         answers
     }
 
-    fn pass(&mut self, client: &mut Client, time: Duration) -> Vec<News> {
+    fn pass(&mut self, client: &mut Client, time: Duration) -> Vec<ClientEvent> {
         let (end, mut news) = (self.now + time, Vec::new());
         while let Some(due) = client.deadline().filter(|due| *due <= end) {
             self.now = self.now.max(due);
@@ -203,14 +203,14 @@ fn an_allocation_costs_two_round_trips_and_one_with_a_known_nonce() {
             rig.tell(&mut client, &answer);
         }
     }
-    assert_eq!((trips, client.poll_news()), (2, Some(News::Granted)));
+    assert_eq!((trips, client.poll_event()), (2, Some(ClientEvent::Granted)));
     assert_eq!(client.relayed().map(|relayed| relayed.ip()).collect::<Vec<_>>(), [addr(SERVER).ip()]);
 
     let known = client.credential.clone();
     rig.source = addr("20.0.9.1:40001");
     // A nonce is bound to the source, so another one is challenged anew, with what is known of the realm.
     let mut other = Client::new(&mut rig.env, rig.now, AllocationId(2), access(1, 3600), known);
-    assert_eq!(rig.carry(&mut other), [News::Granted]);
+    assert_eq!(rig.carry(&mut other), [ClientEvent::Granted]);
     other.end(&mut rig.env, rig.now);
     rig.carry(&mut other);
     let mut third =
@@ -229,14 +229,14 @@ fn lost_request_is_retransmitted_and_then_given_up() {
         let mut client = rig.client(access(1, 3600));
         let mut news = rig.carry(&mut client);
         news.extend(rig.pass(&mut client, Duration::from_secs(8)));
-        assert_eq!(news, [News::Granted], "{lose} lost");
+        assert_eq!(news, [ClientEvent::Granted], "{lose} lost");
     }
     let mut rig = Rig::new(RelayLimits::default());
     rig.lose = usize::MAX;
     let mut client = rig.client(access(1, 3600));
     assert_eq!(rig.pass(&mut client, Duration::from_secs(7)), []);
-    assert_eq!(rig.pass(&mut client, Duration::from_secs(1)), [News::Over { retry: RETRY_DELAY }]);
-    assert_eq!((client.is_over(), client.deadline()), (true, None));
+    assert_eq!(rig.pass(&mut client, Duration::from_secs(1)), [ClientEvent::Failed { retry: RETRY_DELAY }]);
+    assert_eq!((client.is_closed(), client.deadline()), (true, None));
 }
 
 #[test]
@@ -248,13 +248,13 @@ fn a_lost_request_delays_no_other_peer() {
     rig.lose_about = Some(slow);
     client.bind(&mut rig.env, rig.now, slow);
     client.bind(&mut rig.env, rig.now, quick);
-    assert_eq!(rig.carry(&mut client), [News::Bound { remote: quick }], "within one round trip");
+    assert_eq!(rig.carry(&mut client), [ClientEvent::Bound { remote: quick }], "within one round trip");
     assert_eq!((client.channel(slow), client.channel(quick)), (None, Some(0x4001)));
     client.send(&mut rig.env, rig.now, quick, b"data");
     rig.carry(&mut client);
     assert_eq!(rig.relayed, [(quick, b"data".to_vec())]);
     rig.lose_about = None;
-    assert_eq!(rig.pass(&mut client, 200 * MS), [News::Bound { remote: slow }]);
+    assert_eq!(rig.pass(&mut client, 200 * MS), [ClientEvent::Bound { remote: slow }]);
 }
 
 /// Only the key's holder can answer, except with a challenge; and nobody can answer twice.
@@ -275,10 +275,10 @@ fn forged_repeated_and_late_answers_change_nothing() {
         [&real[..real.len() - 1], &[real[real.len() - 1] ^ 1]].concat(),
     ] {
         assert!(rig.tell(&mut client, &forged), "it is about a request of ours");
-        assert_eq!((client.channel(peer), client.poll_news(), rig.unsent()), (None, None, 0));
+        assert_eq!((client.channel(peer), client.poll_event(), rig.unsent()), (None, None, 0));
     }
     assert!(rig.tell(&mut client, &real));
-    assert_eq!(client.poll_news(), Some(News::Bound { remote: peer }));
+    assert_eq!(client.poll_event(), Some(ClientEvent::Bound { remote: peer }));
     assert!(!rig.tell(&mut client, &real), "a repeated answer is about nothing");
     client.end(&mut rig.env, rig.now);
     rig.carry(&mut client);
@@ -291,11 +291,11 @@ fn own_stale_allocation_is_deleted_and_replaced() {
     let mut old = rig.client(access(1, 3600));
     rig.carry(&mut old);
     let mut client = rig.client(access(1, 4600));
-    assert_eq!(rig.carry(&mut client), [News::Granted]);
+    assert_eq!(rig.carry(&mut client), [ClientEvent::Granted]);
     assert_eq!(rig.allocations(), 1);
     // An allocation of another session is not ours to end.
     let mut other = rig.client(access(2, 3600));
-    assert_eq!(rig.carry(&mut other), [News::Over { retry: MISMATCH_RETRY_DELAY }]);
+    assert_eq!(rig.carry(&mut other), [ClientEvent::Failed { retry: MISMATCH_RETRY_DELAY }]);
     assert_eq!(rig.allocations(), 1);
 }
 
@@ -310,7 +310,7 @@ fn refused_request_is_retried_later() {
         rig.source = addr("20.0.9.1:40001");
         let mut second = rig.client(access(second_session, 3600));
         let news = rig.carry(&mut second);
-        assert_eq!(news, [News::Over { retry }]);
+        assert_eq!(news, [ClientEvent::Failed { retry }]);
     }
 }
 
@@ -335,7 +335,7 @@ fn allocation_is_refreshed_as_long_as_it_is_used() {
             client.renew(&username, &password);
         }
     }
-    assert_eq!(forgotten, [News::Forgotten { remote: idle }]);
+    assert_eq!(forgotten, [ClientEvent::PeerRemoved { remote: idle }]);
     assert_eq!((client.channel(used), client.channel(idle)), (Some(0x4000), None));
     // For ten minutes a server gives a peer no other channel than the one it had.
     let late = addr("20.0.7.3:1");
@@ -343,14 +343,14 @@ fn allocation_is_refreshed_as_long_as_it_is_used() {
     rig.carry(&mut client);
     let number = client.channel(late).expect("a channel");
     let forgotten = rig.pass(&mut client, Duration::from_secs(250));
-    assert!(forgotten.contains(&News::Forgotten { remote: late }), "{forgotten:?}");
+    assert!(forgotten.contains(&ClientEvent::PeerRemoved { remote: late }), "{forgotten:?}");
     client.bind(&mut rig.env, rig.now, addr("20.0.7.4:1"));
     client.bind(&mut rig.env, rig.now, late);
     rig.carry(&mut client);
     assert_eq!(client.channel(late), Some(number));
     client.end(&mut rig.env, rig.now);
     rig.carry(&mut client);
-    assert_eq!((rig.allocations(), client.is_over()), (0, true), "given back, not left to expire");
+    assert_eq!((rig.allocations(), client.is_closed()), (0, true), "given back, not left to expire");
 }
 
 /// RFC 8016: peers and channels stay, however the client learns that it is elsewhere.
@@ -366,10 +366,10 @@ fn an_allocation_follows_the_node() {
     for (port, lose) in [(40_001, 0), (40_002, 1), (40_003, 3)] {
         rig.source.set_port(port);
         rig.lose = lose;
-        client.moved(&mut rig.env, rig.now, None, true);
+        client.on_mapping_changed(&mut rig.env, rig.now, None, true);
         let mut news = rig.carry(&mut client);
         news.extend(rig.pass(&mut client, Duration::from_secs(2)));
-        assert_eq!(news, [News::Followed], "{lose} lost");
+        assert_eq!(news, [ClientEvent::Moved], "{lose} lost");
         client.send(&mut rig.env, rig.now, peer, b"data");
         rig.carry(&mut client);
         assert_eq!(rig.relayed.pop(), Some((peer, b"data".to_vec())));
@@ -377,21 +377,21 @@ fn an_allocation_follows_the_node() {
     // Any request can reveal the move.
     rig.source.set_port(40_004);
     client.bind(&mut rig.env, rig.now, other);
-    assert_eq!(rig.carry(&mut client), [News::Followed]);
-    assert_eq!(rig.pass(&mut client, FIRST_RTO), [News::Bound { remote: other }]);
+    assert_eq!(rig.carry(&mut client), [ClientEvent::Moved]);
+    assert_eq!(rig.pass(&mut client, FIRST_RTO), [ClientEvent::Bound { remote: other }]);
     rig.source.set_port(40_005);
     let mut news = Vec::new();
     for _ in 0..REQUESTED_LIFETIME.as_secs() / 120 {
         client.send(&mut rig.env, rig.now, peer, b"consent");
         news.extend(rig.pass(&mut client, Duration::from_secs(60)));
     }
-    assert!(news.contains(&News::Followed), "a Refresh");
+    assert!(news.contains(&ClientEvent::Moved), "a Refresh");
     assert_eq!((rig.allocations(), client.relayed().collect::<Vec<_>>()), (1, relayed));
     assert_eq!(client.channel(peer), channel);
     // An allocation that is not needed stays where it was, as does one on a server that gives no tickets.
     rig.source.set_port(40_006);
-    client.moved(&mut rig.env, rig.now, None, false);
-    assert_eq!(rig.carry(&mut client), [News::Over { retry: Duration::ZERO }]);
+    client.on_mapping_changed(&mut rig.env, rig.now, None, false);
+    assert_eq!(rig.carry(&mut client), [ClientEvent::Failed { retry: Duration::ZERO }]);
 }
 
 /// An allocation over a stream asks for no mobility ticket.
@@ -474,12 +474,16 @@ fn redirection_is_followed_only_if_authenticated_and_allowed() {
                 assert_eq!(to, addr(expect));
                 let asked = Datagram::parse(&payload).unwrap();
                 assert!(asked.id() != id && !asked.verify(&key), "the nonce is the other server's");
-                assert_eq!((client.access().server, client.poll_news()), (addr(expect), None));
+                assert_eq!((client.access().server, client.poll_event()), (addr(expect), None));
             }
             None if signed => {
-                assert_eq!(client.poll_news(), Some(News::Over { retry: REFUSED_RETRY_DELAY }), "{to:?}");
+                assert_eq!(
+                    client.poll_event(),
+                    Some(ClientEvent::Failed { retry: REFUSED_RETRY_DELAY }),
+                    "{to:?}"
+                );
             }
-            None => assert_eq!((client.poll_news(), rig.unsent()), (None, 0), "the real answer may come"),
+            None => assert_eq!((client.poll_event(), rig.unsent()), (None, 0), "the real answer may come"),
         }
     }
 }
@@ -506,7 +510,10 @@ fn redirection_loop_ends() {
         assert_eq!(asked, to);
         id = Datagram::parse(&request).unwrap().id();
     }
-    assert_eq!((client.poll_news(), rig.unsent()), (Some(News::Over { retry: REFUSED_RETRY_DELAY }), 0));
+    assert_eq!(
+        (client.poll_event(), rig.unsent()),
+        (Some(ClientEvent::Failed { retry: REFUSED_RETRY_DELAY }), 0)
+    );
 }
 
 /// The alternate server grants the allocation, and is the client's server from then on. A silent one is not tried again soon.
@@ -522,12 +529,13 @@ fn client_stays_with_the_alternate_server() {
         rig.lose = if is_there { 0 } else { usize::MAX };
         let mut news = rig.carry(&mut client);
         news.extend(rig.pass(&mut client, Duration::from_secs(8)));
-        let expect = if is_there { News::Granted } else { News::Over { retry: REFUSED_RETRY_DELAY } };
+        let expect =
+            if is_there { ClientEvent::Granted } else { ClientEvent::Failed { retry: REFUSED_RETRY_DELAY } };
         assert_eq!(news, [expect]);
         if is_there {
             rig.lose = 0;
             client.bind(&mut rig.env, rig.now, addr("20.0.7.1:1"));
-            assert_eq!(rig.carry(&mut client), [News::Bound { remote: addr("20.0.7.1:1") }]);
+            assert_eq!(rig.carry(&mut client), [ClientEvent::Bound { remote: addr("20.0.7.1:1") }]);
         }
     }
 }
