@@ -1,5 +1,6 @@
-//! The handles through which an application uses a node: connections, protocols, rooms, leases and
-//! events. They communicate with the driver (the task that performs the node's I/O) through shared
+//! Application-facing handles for connections, protocols, rooms, leases and events.
+//!
+//! The handles communicate with the driver (the task that performs the node's I/O) through shared
 //! state and a command queue.
 
 pub(crate) mod command;

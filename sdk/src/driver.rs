@@ -1,7 +1,7 @@
 //! The task that performs I/O for the agent, the node's sans-I/O state machine.
 //!
 //! The driver owns the agent (`meetpoint-agent`), feeds it input from the sockets and the
-//! application, and executes its outputs. All decisions are made by the agent.
+//! application, and carries out the actions it requests. The driver makes no decisions of its own.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -61,8 +61,8 @@ use usage::{PathActivity, Usage};
 /// Control events waiting for the driver; each is at most 64 KiB.
 const CONTROL_QUEUE: usize = 64;
 
-/// Results of [`control::try_open`](crate::server::control::try_open) that wait for the driver. The agent tries one
-/// server at a time.
+/// Capacity of the queue for [`probe_server`](crate::server::control::probe_server) results. The
+/// agent tries one server at a time.
 const TRIAL_QUEUE: usize = 4;
 
 /// Datagrams handled in one turn, before other inputs have theirs.
@@ -277,7 +277,7 @@ impl Driver {
                 }
                 event = self.meet.next() => self.met(event),
                 () = watch.changed() => self.refresh_interfaces(),
-                () = self.parts.mux.paths().woken(), if !usage.is_watching() => {
+                () = self.parts.mux.paths().wait_for_activity(), if !usage.is_watching() => {
                     readings.reset();
                     self.report_path_activity(&mut usage);
                 }
@@ -366,16 +366,16 @@ impl Driver {
         }
     }
 
-    fn connect(&mut self, word: String, wait: bool, callers: Vec<ConnectReply>) {
+    fn connect(&mut self, name_or_id: String, wait: bool, callers: Vec<ConnectReply>) {
         let now = Instant::now();
         self.collect_idle_paths(now);
         let shared = Arc::clone(&self.parts.shared);
-        if let Some(idle) = self.idle.pop_outdated(now, |id| shared.is_path_to(id, &word)) {
+        if let Some(idle) = self.idle.pop_outdated(now, |id| shared.is_path_to(id, &name_or_id)) {
             self.release(idle);
         }
-        let target = Target { id: shared.find_peer(&word).map(|peer| peer.id), word, wait };
+        let target = Target { id: shared.find_peer(&name_or_id).map(|peer| peer.id), name_or_id, wait };
         if let Some(request) = self.connects.add(now, &target, callers) {
-            self.feed(Input::Connect { request, peer: target.word, wait });
+            self.feed(Input::Connect { request, peer: target.name_or_id, wait });
         }
     }
 
@@ -389,7 +389,7 @@ impl Driver {
     fn outdate(&mut self, peer: &NodeId) {
         self.collect_idle_paths(Instant::now());
         self.idle.outdate(peer);
-        self.connects.outdate(peer);
+        self.connects.mark_outdated(peer);
     }
 
     fn feed(&mut self, input: Input<'_>) {
@@ -419,8 +419,8 @@ impl Driver {
             return;
         }
         match event {
-            ControlEvent::Opened { local, remote, seeds, polls } => {
-                self.parts.shared.set_polls(polls);
+            ControlEvent::Opened { local, remote, seeds, is_polling } => {
+                self.parts.shared.set_polls(is_polling);
                 // Add the seeds before the server can tell this node to join elsewhere.
                 seeds.into_iter().for_each(|seed| self.heard_of(&SourceEvent::of_seed(seed)));
                 self.report_interfaces();
@@ -429,7 +429,7 @@ impl Driver {
                     // The agent has started anew because of a new network, such as NAT64.
                     return;
                 }
-                self.is_websocket_mute = !polls;
+                self.is_websocket_mute = !is_polling;
                 let (local, remote) = (addr::unmap(local), addr::unmap(remote));
                 self.server_addr = Some(remote);
                 self.route = (Some(local.ip()), interfaces::default_gateway());
@@ -580,7 +580,7 @@ impl Driver {
         for peer in self.parts.mux.paths().take_lossy() {
             self.feed(Input::DataLost { peer, loss: DataLoss::Heavy });
         }
-        for (peer, activity) in usage.read(&self.parts.mux.paths().flows()) {
+        for (peer, activity) in usage.read(&self.parts.mux.paths().packet_counts()) {
             tracing::trace!(%peer, ?activity, "path activity changed");
             match activity {
                 PathActivity::Busy => self.feed(Input::Busy { peer }),

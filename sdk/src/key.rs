@@ -5,8 +5,8 @@
 //! Key files are PEM-encoded PKCS#8 version 1 (RFC 5958, RFC 8410). This is the format that
 //! `openssl genpkey -algorithm ed25519` writes, so operators can create, inspect and store keys
 //! with standard tools. The key file is created if it does not exist, but is never overwritten.
-//! Anyone who holds the key can impersonate the node, so a file that other users can access is
-//! rejected.
+//! Because anyone with the key can impersonate the node, a key file is rejected if other users can
+//! access it.
 
 use std::fmt;
 use std::fs::{self, File};

@@ -3,7 +3,7 @@
 //! Meetpoint connects programs that are behind NATs and firewalls. Each program runs a [`Node`],
 //! which joins a *cluster* through a rendezvous server that you host. Nodes in the same cluster can
 //! then connect to each other by name. Connections are direct when UDP hole punching succeeds, and
-//! go through the server's relay when it does not. In both cases, they are encrypted end to end and
+//! fall back to the server's relay otherwise. Either way, they are encrypted end to end and
 //! authenticated with both nodes' keys.
 //!
 //! This crate requires a [Tokio](tokio) runtime with I/O and timers enabled.
@@ -121,7 +121,7 @@
 //!
 //! - [`Builder`] documents all configuration options, and [`sources`] provides ways to discover
 //!   servers at run time.
-//! - [`StartError`] and [`ConnectError`] list the ways in which joining or connecting can fail.
+//! - [`StartError`] and [`ConnectError`] describe how joining and connecting can fail.
 //!   [`Node::explain`] helps you find out why a connection is not direct.
 //! - The Meetpoint repository contains a guide to this crate in `docs/guides/sdk.md`, and complete
 //!   programs in `sdk/examples`.
@@ -150,7 +150,7 @@
 // - `tasks`: Supervision of background tasks.
 // - `trace`: OpenTelemetry spans.
 //
-// This crate deliberately contains no routing decisions. The agent decides which peers to send to,
+// This crate deliberately makes no routing decisions. The agent decides which peers to send to,
 // when to send, and which path to use.
 
 mod addons;

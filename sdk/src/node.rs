@@ -96,7 +96,7 @@ pub struct Node {
 /// Protocol names with this prefix are reserved for internal use.
 const RESERVED: &str = "meetpoint";
 
-/// The components from which [`Builder::start`] creates a node.
+/// The components that [`Builder::start`] assembles into a node.
 ///
 /// [`Builder::start`]: crate::Builder::start
 struct Started {
@@ -125,7 +125,7 @@ impl Node {
 
     /// Returns the ID of this node, which is its public key.
     ///
-    /// The ID changes each time the node starts, unless you provide a persistent key with
+    /// By default, the ID changes each time the node starts. For a stable ID, provide a key with
     /// [`Builder::key_file`] or [`Builder::key`].
     ///
     /// # Examples
@@ -156,7 +156,7 @@ impl Node {
         &self.name
     }
 
-    /// Returns the name under which this node is currently registered in the cluster.
+    /// Returns this node's current name in the cluster.
     ///
     /// This differs from [`Node::name`] if the node is [renamable](crate::Builder::renamable) and
     /// the operator has renamed it. Every change is accompanied by an [`Event::Joined`].
@@ -200,7 +200,7 @@ impl Node {
 
     /// Returns the server's classification of this node's network.
     ///
-    /// Returns `None` until the server has classified the node, which it does after every join.
+    /// The server classifies the node after every join, and this method returns `None` until then.
     /// Most applications only need the summary that [`Node::reachability`] provides.
     #[must_use]
     pub fn class(&self) -> Option<Classification> {
@@ -264,14 +264,14 @@ impl Node {
     /// single line of text.
     ///
     /// Store this value and pass it to [`Builder::membership`] on the next start. The node can then
-    /// join through servers other than the cluster's *home server*, which is the one that holds the
-    /// cluster's registry. The value is not secret, because it is useless without this node's
-    /// private key. It is valid for one day and is renewed automatically while the node is
-    /// connected to its home server.
+    /// join through servers other than its *home server* (the server that holds the cluster's
+    /// registry). The certificate does not need to be kept secret, because it is useless without
+    /// this node's private key. It is valid for one day and is renewed automatically while the node
+    /// is connected to its home server.
     ///
     /// Returns `None` if the node joins with a [pass](crate::Builder::pass) or is subject to access
-    /// rules, because only the home server can enforce those. In that case, delete any value that
-    /// you stored earlier.
+    /// rules, because only the home server can enforce those restrictions. In that case, delete any
+    /// value that you stored earlier.
     ///
     /// # Examples
     ///
@@ -429,7 +429,7 @@ impl Node {
         self.shared().known_servers()
     }
 
-    /// Tells the server how this node sees the health of the other members.
+    /// Reports this node's view of the other members' health to the server.
     ///
     /// This method is intended for membership layers built on top of this crate, such as
     /// `meetpoint-cluster`. The server shows the reports from all members on its dashboard and at
@@ -448,18 +448,20 @@ impl Node {
 
     /// Tells the server which services this node offers and which nodes are using them.
     ///
-    /// The server shows the offers on its dashboard and at `GET /v1/clusters/{cluster}/nodes`. They
-    /// are purely informational and do not grant access to anything.
+    /// Each [`Offer`] describes one service. The server shows the services on its dashboard and at
+    /// `GET /v1/clusters/{cluster}/nodes`. The list is purely informational and does not grant
+    /// access to anything.
     ///
-    /// Each call replaces the previous offers. The current offers are resent automatically after a
+    /// Each call replaces the previous list, and the latest list is resent automatically after a
     /// reconnect. Updates are sent at most once per second, so you can call this method on every
-    /// change. Entries that are not valid [node names](crate::Builder::name) are omitted. At most
-    /// 64 offers are shown, with a total of 128 nodes using them. The call has no effect if the
-    /// node has shut down, or if the server is too old to support offers.
+    /// change. Entries that are not valid [node names](crate::Builder::name) are omitted. The
+    /// server shows up to 64 services and, across all services, up to 128 nodes that use them. The
+    /// call has no effect if the node has shut down, or if the server is too old to support this
+    /// feature.
     ///
     /// # Cancel safety
     ///
-    /// This method is cancel safe. If it is canceled, the previous offers remain in effect.
+    /// This method is cancel safe. If it is canceled, the previous list remains in effect.
     ///
     /// # Examples
     ///
@@ -476,11 +478,11 @@ impl Node {
         let _ = self.commands().send(Command::Offers(offers)).await;
     }
 
-    /// Opens a connection to the home server for a request signed by this node, such as
-    /// `GET /path`.
+    /// Opens a connection to the home server for sending a request, such as `GET /path`, signed
+    /// with this node's key.
     ///
-    /// Returns `None` unless the node is currently connected to its home server, because any other
-    /// server could capture the signed request and replay it against the home server.
+    /// Returns `None` if the node is not currently connected to its home server. Any other server
+    /// could capture the signed request and replay it against the home server.
     #[doc(hidden)]
     pub async fn signed_request(&self, request: String) -> Option<Result<SignedRequest, OpenError>> {
         let (home, clock_ahead_ms) = (self.shared().home()?, self.clock_ahead_ms().unwrap_or_default());
@@ -490,7 +492,7 @@ impl Node {
     /// Returns `true` if this node is subject to access rules or joins with a
     /// [pass](crate::Builder::pass).
     ///
-    /// If so, you should not assume that its peers know or trust each other.
+    /// In either case, do not assume that the node's peers know or trust each other.
     #[must_use]
     pub fn is_restricted(&self) -> bool {
         self.shared().needs_home()
@@ -587,8 +589,8 @@ impl Node {
     ///
     /// - [`ConnectError::Refused`] if the peer is offline or does not exist
     ///   ([`Code::PeerOffline`]), if no path to it was found ([`Code::NoPath`]), or if access rules
-    ///   forbid the protocol ([`Code::AccessDenied`]). In a cluster with access rules, a peer that
-    ///   is offline or off limits is usually reported as [`Code::UnknownPeer`], to avoid revealing
+    ///   forbid the protocol ([`Code::AccessDenied`]). In a cluster with access rules, an offline
+    ///   or inaccessible peer is usually reported as [`Code::UnknownPeer`], to avoid revealing
     ///   whether it exists. The server can also reject the request with other codes.
     /// - [`ConnectError::Handshake`] if a path was found, but the QUIC handshake failed.
     /// - [`ConnectError::NodeEnded`] if this node has shut down.
@@ -698,9 +700,9 @@ impl Node {
     /// The node stays in the room until the returned [`Room`] is dropped. Room names follow the
     /// same rules as [node names](crate::Builder::name), but are case-sensitive.
     ///
-    /// If the node is not connected to its [home server](Node::membership), this call waits for
-    /// that connection. If the node joins with a [pass](crate::Builder::pass) that does not allow
-    /// the room, it fetches a new pass and tries once more.
+    /// This call waits until the node is connected to its [home server](Node::membership). If the
+    /// node's [pass](crate::Builder::pass) does not grant access to the room, the node fetches a
+    /// new pass and tries once more.
     ///
     /// # Errors
     ///
@@ -735,7 +737,7 @@ impl Node {
 
     /// Enters a room like [`Node::room`] and shares metadata with the other members.
     ///
-    /// Other members see it in [`RoomMember::metadata`]. It has the same limits as
+    /// Other members see the metadata in [`RoomMember::metadata`]. The limits are the same as for
     /// [`Builder::metadata`].
     ///
     /// # Errors
@@ -785,8 +787,8 @@ impl Node {
     ///
     /// # Cancel safety
     ///
-    /// Canceling this method makes the node lose its place in the queue. If the lease has just been
-    /// granted, it is released.
+    /// If this method is canceled, the node loses its place in the queue. If the lease has just
+    /// been granted, it is released.
     ///
     /// # Examples
     ///
@@ -889,10 +891,9 @@ impl Node {
     /// Registers an application protocol and returns a handle for opening and accepting its
     /// connections.
     ///
-    /// Each protocol has its own connections, which are separate from other protocols' connections
-    /// and from those made with [`Node::connect`] and [`Node::accept`]. The node accepts
-    /// connections for the protocol until the returned [`Protocol`] and all of its clones are
-    /// dropped.
+    /// Each protocol's connections are separate from those of other protocols and from those made
+    /// with [`Node::connect`] and [`Node::accept`]. The node accepts connections for the protocol
+    /// until the returned [`Protocol`] and all of its clones are dropped.
     ///
     /// `name` is used as the ALPN identifier (RFC 7301), so both peers must use the same one. It is
     /// a good idea to include a version, as in `chat/1`.

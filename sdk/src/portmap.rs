@@ -1,18 +1,19 @@
 //! Asks the router to forward an external port to the node's socket, using PCP (RFC 6887), NAT-PMP
 //! (RFC 6886) or UPnP IGD.
 //!
-//! A single task maintains the mapping for as long as the agent wants one. The agent does not
-//! request a mapping if the cluster is currently operating as PRIVATE or if the node has a public
-//! address. All three protocols are tried concurrently, but only one is used to create the mapping.
+//! A single task maintains the mapping for as long as the agent (the node's state machine) needs
+//! it. The agent does not request a mapping if the cluster is currently operating as PRIVATE or if
+//! the node has a public address. All three protocols are tried concurrently, but only one is used
+//! to create the mapping.
 //!
 //! The mapping is renewed halfway through its lifetime and is recreated immediately if the router
 //! loses it. The mapping is deleted when the node leaves, when the cluster becomes PRIVATE, or when
 //! the machine switches to a different router. If the router is unreachable at that point, the
 //! mapping is left to expire.
 //!
-//! The router's response is not trusted blindly. The server accepts a mapped address only if it
-//! sees the node at the same IP address. It classifies the node as reachable only after a test
-//! packet (a *dial-back*) has reached the node through the mapping.
+//! The router's response is not trusted blindly. The server first checks that the mapped IP address
+//! matches the one the node is connecting from. It then sends a test packet (a *dial-back*) through
+//! the mapping and classifies the node as reachable if the packet arrives.
 //!
 //! The protocols are implemented here rather than with `crab_nat`. That crate would add 13
 //! dependencies and does not report router restarts. It also opens its own sockets, which would

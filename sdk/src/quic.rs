@@ -5,16 +5,17 @@
 //!
 //! Both sides authenticate with raw public keys (RFC 7250). A node presents its Ed25519 key in
 //! place of a certificate, so there is nothing to issue, parse or renew. The connecting side
-//! accepts only the key of the peer it intended to reach. The accepting side accepts the keys in
-//! [`PeerAllowlist`], and only on a path that a connectivity check has verified for that key.
-//! Session resumption and early data are disabled, so every connection authenticates both keys.
+//! accepts only the key of the peer it intended to reach. The accepting side requires the key to be
+//! in [`PeerAllowlist`]. It also requires that a connectivity check has verified the path for that
+//! same key. Session resumption and early data are disabled, so every connection authenticates both
+//! keys.
 //!
 //! Path changes are invisible to QUIC, which sees one fixed synthetic address per peer
 //! ([`crate::socket::paths`]). QUIC's connection migration is disabled, so packets from any other
 //! synthetic address are dropped.
 //!
 //! As a consequence, QUIC keeps its congestion window, round-trip estimate and MTU when the path
-//! changes. Since a larger MTU might not fit the next path, MTU discovery is enabled only for
+//! changes. Since the next path might not support a larger MTU, MTU discovery is enabled only for
 //! connections that start on a path that [supports jumbo frames](crate::socket::jumbo). If such a
 //! connection moves to another path, its large packets may be [fragmented](crate::socket::pieces).
 
@@ -245,8 +246,8 @@ impl Quic {
                     .map_err(|_endpoint_stopped| ConnectError::Closing)?;
                 let replaced = async {
                     sleep(STALE_AFTER.max(rtt * STALE_ROUNDS)).await;
-                    self.paths.moved(peer, route).await;
-                    self.paths.routed(peer).await;
+                    self.paths.wait_for_route_change(peer, route).await;
+                    self.paths.wait_for_path(peer).await;
                 };
                 tokio::select! {
                     biased;

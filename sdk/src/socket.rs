@@ -1,4 +1,4 @@
-//! The node's UDP sockets, and the routing of each peer's traffic to the right address.
+//! Manages the node's UDP sockets and routes each peer's traffic to the right address.
 //!
 //! STUN, connectivity checks, TURN and QUIC all share the same sockets.
 

@@ -12,7 +12,7 @@
 //! Discovered servers are not trusted automatically. Like any other server, they must authenticate,
 //! for example with a key that matches a pinned fingerprint or with a certificate from a public CA.
 //!
-//! A source can supply fingerprints only if third parties cannot tamper with it. Files, the
+//! To supply fingerprints, a source must be safe from tampering by third parties. Files, the
 //! environment and lists fetched over HTTPS meet this requirement. LAN discovery does not, because
 //! any machine on the LAN can send an announcement.
 

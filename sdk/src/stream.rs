@@ -1,8 +1,8 @@
 //! TCP-like byte streams between nodes: [`Node::dial`], [`Node::listen`] and [`Stream`].
 //!
 //! Each stream is a QUIC connection with the protocol `meetpoint-stream/1/SERVICE`. Both sides open
-//! a unidirectional QUIC stream on it, so either side can send first. When a side stops reading or
-//! closes the connection, it sends the number of bytes it has read as the QUIC error code. This
+//! a unidirectional QUIC stream on it, so either side can send first. When one side stops reading
+//! or closes the connection, it sets the QUIC error code to the number of bytes it has read. This
 //! lets the other side distinguish a clean close from data loss.
 
 use std::io;
@@ -213,9 +213,7 @@ impl Node {
         let protocol = protocol_of(service)?;
         let Ok(connected) = timeout(DIAL_TIMEOUT, self.dialer().connect(&protocol, peer.into(), false)).await
         else {
-            let cause = self
-                .server_error()
-                .unwrap_or_else(|| "the connection to the server is not open yet".to_owned());
+            let cause = self.server_error().unwrap_or_else(|| "not yet connected to the server".to_owned());
             let text = format!("connection timed out after {} s: {cause}", DIAL_TIMEOUT.as_secs());
             return Err(io::Error::new(io::ErrorKind::TimedOut, text));
         };

@@ -1,5 +1,5 @@
-//! A common interface for opening and accepting connections, on either a node or one of its
-//! protocols.
+//! A common interface for opening and accepting connections, backed by either a `Node` or a
+//! `Protocol`.
 
 use std::sync::Arc;
 

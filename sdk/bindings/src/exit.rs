@@ -1,7 +1,7 @@
 //! Gracefully shuts down any nodes that are still running when the process exits.
 //!
 //! With TCP, the kernel keeps sending buffered data after the process has exited. QUIC runs in user
-//! space, so a node has to finish sending before the process exits.
+//! space, so any data that a node has not sent by then would be lost.
 
 use std::sync::{Arc, Condvar, LazyLock, Mutex, PoisonError};
 

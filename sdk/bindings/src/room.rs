@@ -75,7 +75,11 @@ impl Room {
         let next = poll_fn(|cx| self.entered().as_mut().map_or(Poll::Pending, |room| poll(room, cx)));
         match self.left.run_until_cancelled(next).await {
             Some(outcome) => Ok(outcome?),
-            None => Err(Failure::new(Kind::NodeEnded, "this node has left the room; enter it again")),
+            None => Err(Failure::new(
+                Kind::NodeEnded,
+                "this node has left the room; enter the room \
+                again to get a new handle",
+            )),
         }
     }
 

@@ -26,8 +26,8 @@ pub fn runtime() -> Result<&'static Runtime, Failure> {
     if *process == process::id() {
         return Ok(runtime);
     }
-    let reason = "cannot use Meetpoint in a process that was forked after Meetpoint started; fork earlier, \
-                  or spawn a new process instead";
+    let reason = "cannot use Meetpoint in a forked child because the parent process had already \
+                  initialized it; fork before using Meetpoint, or spawn a new process instead";
     Err(Failure::new(Kind::Start, reason))
 }
 

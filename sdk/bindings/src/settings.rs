@@ -1,6 +1,6 @@
 //! Configures a node from name-value pairs.
 //!
-//! Each setting is named after the corresponding method of [`Builder`].
+//! Each setting is named after the corresponding [`Builder`] method.
 
 use std::fmt::Display;
 use std::str::FromStr;

@@ -7,7 +7,7 @@
 //! [`ffi::enter`], which records errors for `meetpoint_error_text` and prevents panics from
 //! unwinding into C.
 //!
-//! The API deliberately avoids callbacks, except for fetching passes (JWTs). Calls block, so an
+//! The API is blocking by design, and its only callback is the one that fetches passes (JWTs). An
 //! application that needs to wait on several operations at once should use multiple threads.
 
 mod connection;

@@ -1,4 +1,4 @@
-//! The C API for nodes and their protocols.
+//! The C API for nodes and application protocols.
 
 use std::ffi::{CString, c_char, c_void};
 use std::ptr;

@@ -218,9 +218,7 @@ impl Builder {
         }
         cluster.state().keep_first_changes();
         if timeout(JOIN_TIMEOUT, cluster.joined()).await.is_err() {
-            tracing::warn!(
-                "no other member has responded yet; still trying. Check that the network allows UDP"
-            );
+            tracing::warn!("no other member has responded yet; retrying (check that the network allows UDP)");
         }
         Ok(cluster)
     }

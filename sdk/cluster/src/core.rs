@@ -270,7 +270,10 @@ async fn follow_clock(core: Weak<Core>) {
     while let Some(core) = core.upgrade() {
         if core.clock.compare(&core.node) {
             match core.clock.error() {
-                Some(error) => tracing::warn!("{error}. Until then, this member will use the server's time"),
+                Some(error) => tracing::warn!(
+                    "{error}. This member will use the server's time \
+                    until the clocks agree"
+                ),
                 None => tracing::info!("local clock is in sync with the server again"),
             }
         }

@@ -39,13 +39,14 @@ pub enum StartError {
     #[error("the cluster secret is empty")]
     EmptySecret,
     /// More secrets than a member may have.
-    #[error("too many cluster secrets: expected at most 2 (the new secret and the one it replaces)")]
+    #[error("too many cluster secrets: expected at most 2 (the new and old secrets during a rotation)")]
     TooManySecrets,
     /// A file has a secret with a line break in it, which would count as several.
     #[error(
-        "the cluster secret file has {lines} lines, so the secret appears to contain line breaks. \
-         Remove them, for example with `tr -d '\\n'`, or generate a secret with `meetpoint secrets \
-         create`. The file should only have two lines during a rotation, with one secret per line"
+        "the cluster secret file has {lines} lines and appears to contain a line-wrapped secret. \
+         Remove the line breaks, for example with `tr -d '\\n'`, or generate a secret with \
+         `meetpoint secrets create`. The file should contain one secret on a single line, or two \
+         secrets on separate lines during a rotation"
     )]
     BrokenSecret {
         /// Lines that are not empty.
@@ -70,8 +71,8 @@ pub enum StartError {
     },
     /// This member names itself as the first seed, and this program can't be one.
     #[error(
-        "this member is first in the seed list, but this build cannot create a cluster; list \
-         another seed first (as name@host:port), or enable the `seed` feature of meetpoint-cluster"
+        "this member is listed as the first seed but was built without seed support; list another \
+         seed first (as name@host:port) or enable the `seed` feature of meetpoint-cluster"
     )]
     NoSeed,
     /// A handler of the builder can't be registered.

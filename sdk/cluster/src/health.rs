@@ -67,18 +67,20 @@ impl fmt::Display for Problem {
             Self::NoQuorum { alive } => {
                 write!(
                     f,
-                    "no quorum (reachable members: {alive}), so work that requires quorum has \
-                     stopped; start the other members, or remove any that are permanently gone"
+                    "no quorum (reachable members: {alive}); operations that require quorum are \
+                     unavailable. Start the missing members or remove any that are permanently \
+                     offline"
                 )
             }
             Self::QuorumRuleUnknown => f.write_str(
-                "no quorum, because this member has not received the quorum rule from the server or \
+                "no quorum: this member has not received the quorum rule from the server or \
                  another member; check that the server is running",
             ),
             Self::QuorumRuleUnconfirmed(members) => write!(
                 f,
-                "a quorum rule change is waiting for {}; start, upgrade or remove the listed members. \
-                 Until then, quorum requires both the old and the new rule",
+                "a quorum rule change is waiting for {}; start, upgrade or remove the listed \
+                 members. Until the change completes, both the old and new rules must be \
+                 satisfied",
                 listed(members)
             ),
             Self::QuorumRuleIgnored(members) => write!(
@@ -99,16 +101,16 @@ impl fmt::Display for Problem {
             Self::Clock(error) => error.fmt(f),
             Self::PoorLink { member, health } => write!(
                 f,
-                "poor connection to {member}: p99 round-trip time is {} ms, and {} of every 1,000 \
-                 packets are lost",
+                "poor connection to {member}: p99 round-trip time is {} ms; {} of every 1,000 \
+                 packets are being lost",
                 health.p99.as_millis(),
                 health.lost_per_mille
             ),
             Self::NoConnection(member) => {
                 write!(
                     f,
-                    "this member cannot send messages to {member}, although other members can reach \
-                     it; check whether a firewall blocks UDP between the two"
+                    "this member cannot send messages to {member}, although other members can \
+                     reach it; check whether a firewall is blocking UDP between the two members"
                 )
             }
             Self::Busy(service) => {

@@ -39,20 +39,20 @@ pub enum QuorumError {
     Refused(#[from] QuorumRefusal),
     /// The registry did not answer. Nothing has changed.
     #[error(
-        "the server that stores the quorum rule is not responding; try again when the founder or the \
-         server is back online"
+        "the server that stores the quorum rule is not responding; try again once that server (or \
+         the founding member that runs it) is back online"
     )]
     NoServer,
     /// The registry refuses the lease. Nothing has changed.
     #[error("failed to access the quorum rule on the cluster's home server: {0}")]
     Registry(LeaseError),
     /// The registry may have stored the change, which then takes effect when a member reads it next.
-    #[error("the server did not confirm that it stored the quorum rule; set the rule again")]
+    #[error("could not confirm that the quorum rule was saved; try setting it again")]
     Unknown,
     /// The change has begun, and ends by itself when these members have confirmed it. Until then a side needs both rules.
     #[error(
-        "the rule change has started and is waiting for {}. Until these members confirm the change \
-         or are removed, quorum requires both the old and the new rule",
+        "the rule change has started and is waiting for {}. Both the old and new rules must be \
+         satisfied until these members confirm the change or are removed",
         listed(.0)
     )]
     Unconfirmed(Vec<String>),
@@ -162,7 +162,8 @@ async fn read(member: &Weak<Core>) -> Result<Lease, QuorumError> {
     if record.is_none() && !lease.state().is_empty() {
         tracing::warn!(
             lease = QUORUM_LEASE,
-            "this Meetpoint version cannot read the quorum rule stored in the registry; set the rule again"
+            "this version of Meetpoint cannot read the quorum rule stored in the registry; set the \
+             rule again"
         );
     }
     adopt(member, record.unwrap_or_default()).await;

@@ -62,9 +62,9 @@ pub(crate) fn parse_secrets(texts: &[String]) -> Result<Vec<ClusterSecret>, Star
         }
         if text.chars().count() < MIN_SECRET_CHARS {
             tracing::warn!(
-                "THE CLUSTER SECRET IS WEAK: an attacker who impersonates a seed for a single \
-                 connection can brute-force it offline. Generate one with `meetpoint secrets create`, \
-                 or use at least {MIN_SECRET_CHARS} random characters"
+                "THE CLUSTER SECRET IS WEAK: an attacker only needs to impersonate a seed once to \
+                 brute-force the secret offline. Generate a strong secret with `meetpoint secrets \
+                 create`, or use at least {MIN_SECRET_CHARS} random characters"
             );
         }
         Ok(ClusterSecret::from_phrase(text))

@@ -124,7 +124,7 @@ impl Server {
         let task = tokio::spawn(async move {
             // A member works without its server, like one that is no seed. A panic is logged where it is caught.
             if let Ok(Err(error)) = catch_panic("seed server", Box::pin(running)).await {
-                tracing::error!(%error, "seed server stopped; the member keeps running");
+                tracing::error!(%error, "seed server stopped; the member will keep running");
             }
             drop(temporary);
         });

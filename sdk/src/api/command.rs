@@ -57,7 +57,7 @@ pub(crate) type ConnectReply = oneshot::Sender<Result<(NodeId, Arc<PeerUse>), Re
 pub(crate) type LeaseReply = oneshot::Sender<Result<Granted, LeaseError>>;
 /// The reply to a proposal, which contains the value that was chosen.
 pub(crate) type DecisionReply = oneshot::Sender<Result<Vec<u8>, LeaseError>>;
-/// The reply to a write of lease state.
+/// The reply to a request to store lease state.
 pub(crate) type WriteReply = oneshot::Sender<Result<(), Refusal>>;
 
 /// A newly acquired lease, sent from the driver to the application.
@@ -65,7 +65,8 @@ pub(crate) type WriteReply = oneshot::Sender<Result<(), Refusal>>;
 pub(crate) struct Granted {
     pub(crate) token: u64,
     pub(crate) state: Vec<u8>,
-    /// Becomes `true` when the lease is lost. Closed when it is released or the node shuts down.
+    /// Becomes `true` when the lease is lost. The channel closes when the lease is released or the
+    /// node shuts down.
     pub(crate) lost: watch::Receiver<bool>,
     pub(crate) hold: Hold,
 }

@@ -31,7 +31,7 @@ use crate::socket::paths::PathTable;
 /// they have all been dropped, it [waits](crate::Builder::linger) for the peer to acknowledge any
 /// outstanding data and then closes. It also closes when its node shuts down, or when you call
 /// [`Connection::close`] or [`Connection::close_gracefully`]. Streams and datagrams that arrived
-/// before it closed can still be accepted and read.
+/// before the connection closed can still be accepted and read.
 ///
 /// # Path changes
 ///

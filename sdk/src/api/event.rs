@@ -50,9 +50,9 @@ pub enum Event {
     Classified(Classification),
     /// The cluster changed from effectively private to effectively public, or vice versa.
     ///
-    /// The server rechecks all members against its admission rules. A node that no longer meets
-    /// them has a one-minute grace period. If it still does not meet them after that, it receives
-    /// [`Event::Rejected`].
+    /// The server rechecks all members against its admission rules. A node that no longer qualifies
+    /// gets a one-minute grace period. If the node still does not qualify when that period ends, it
+    /// receives [`Event::Rejected`].
     ClusterChanged {
         /// Whether the cluster is now operating as private or public.
         effective: EffectiveNetwork,
@@ -69,7 +69,7 @@ pub enum Event {
     PeerRemoved(NodeId),
     /// The node is disconnected from the server.
     ///
-    /// It reconnects automatically, and existing paths to peers are not affected.
+    /// The node reconnects automatically, and existing paths to peers are not affected.
     /// [`Node::server_error`] describes the cause.
     ///
     /// [`Node::server_error`]: crate::Node::server_error
@@ -90,7 +90,7 @@ pub enum Event {
     GivenUp(String),
     /// The node shut down because a background task failed. This is the final event.
     ///
-    /// It is also delivered to subscriptions that are created after the failure.
+    /// Subscriptions created after the failure also receive this event.
     TaskFailed(TaskFailure),
     /// The node left the cluster after a call to [`Node::leave`]. This is the final event.
     ///

@@ -80,8 +80,8 @@ pub enum LeaseError {
     ///
     /// [`Node::decide`]: crate::Node::decide
     #[error(
-        "the decision value is too large (limit {MAX_DECISION_BYTES} bytes), or the list of decisions to \
-         forget is too long (limit {MAX_FORGOTTEN})"
+        "invalid arguments to `decide`: `value` is limited to {MAX_DECISION_BYTES} bytes and \
+         `forget` to {MAX_FORGOTTEN} names"
     )]
     Decision,
     /// The lease is already held, either by another node or by another [`Lease`] on this node.
@@ -202,9 +202,9 @@ impl Lease {
     /// Waits until this node loses the lease.
     ///
     /// This happens if the lease cannot be renewed, if the operator revokes it with
-    /// `meetpoint leases break`, or if the node shuts down. Unless the operator revoked the lease,
-    /// another node cannot acquire it for one tenth of its TTL, which gives you time to stop your
-    /// work.
+    /// `meetpoint leases break`, or if the node shuts down. Other nodes must then wait one tenth of
+    /// the TTL before they can acquire the lease, which gives you time to stop your work. This
+    /// grace period does not apply if the operator revoked the lease.
     ///
     /// # Cancel safety
     ///

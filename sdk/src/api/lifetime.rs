@@ -7,16 +7,16 @@
 //! - A `Protocol` keeps its name registered and holds the connections that are waiting to be
 //!   accepted. After the node shuts down, `accept` returns `None` and `connect` fails.
 //! - A `Connection`, `SendStream`, `RecvStream` or `WebRtcConn` keeps its connection open. After
-//!   the node shuts down, data that was already received can still be read, after which operations
-//!   fail.
+//!   the node shuts down, data that was already received can still be read. Once that data has been
+//!   consumed, all operations fail.
 //! - A `Lease`, `Room`, `Events`, `Directory` or `Logs` keeps nothing alive. After the node shuts
 //!   down, these handles return end-of-stream or an error.
 //!
 //! Each established connection has a [`Supervisor`] task, which keeps the path to the peer in use.
 //! The supervisor closes the connection immediately if the peer is lost or access rules no longer
-//! allow the connection. If the application drops the last handle or requests a graceful close, or
-//! if the node leaves or is dropped, the connection first [lingers](crate::quic::linger) to deliver
-//! any outstanding data.
+//! allow the connection. The connection [lingers](crate::quic::linger) to deliver outstanding data
+//! when the application drops the last handle, when it requests a graceful close, and when the node
+//! leaves or is dropped.
 //!
 //! Connections do not linger after `Connection::close`, or when the node is rejected or fails. The
 //! node's sockets close when the driver exits, regardless of any remaining handles.
@@ -43,7 +43,8 @@ use crate::quic::datagrams::outgoing::Outgoing;
 use crate::quic::streams::Streams;
 use crate::quic::{self, CLOSE_LOST, DENIED, is_turned_away, linger};
 
-/// The close reasons that a node sends when it shuts down and all data has been acknowledged.
+/// The close reasons that a node sends on shutdown, once the peer has acknowledged all data. Peers
+/// match on the exact text.
 pub(crate) const NODE_LEAVES: &str = "the node leaves the cluster";
 pub(crate) const NODE_DROPPED: &str = "the node was dropped";
 
@@ -312,7 +313,7 @@ impl Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        // Otherwise, calls made from another runtime would wait forever.
+        // Close the connection so that calls from another runtime do not wait forever.
         self.state.close(CLOSE_LOST, "the node's runtime shut down");
         self.state.ended.cancel();
     }

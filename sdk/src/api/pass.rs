@@ -30,8 +30,8 @@ pub(crate) async fn fetch(backend: &Backend, key: NodeId) -> Result<Pass, String
     pass.inspect_err(|error| tracing::warn!(%error, "failed to fetch pass; retrying"))
 }
 
-/// Rejects responses that are clearly not JWTs, such as error pages. If one reached the server, the
-/// resulting rejection would shut the node down.
+/// Rejects responses that are clearly not JWTs, such as error pages. Sending such a response to the
+/// server would get the node rejected, which shuts it down.
 fn parse(text: &str) -> Result<Pass, String> {
     let is_encoded = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
     if is_encoded && text.len() <= MAX_PASS_BYTES && text.split('.').count() == 3 {

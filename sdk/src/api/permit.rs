@@ -1,7 +1,7 @@
 //! Enforces access rules on connections.
 //!
-//! The server sends a *permit* for each peer, which lists the actions that the two nodes may
-//! perform on each other. A connection stays open only as long as the permit allows it.
+//! For each peer, the server sends a *permit*: a list of the actions that the two nodes may perform
+//! on each other. A connection stays open only as long as the permit allows it.
 //!
 //! Streams, datagrams and WebRTC flows need no separate checks, because they close together with
 //! their connection.
@@ -21,8 +21,8 @@ pub(super) enum Direction {
     Outbound,
 }
 
-/// Returns `true` if the permit allows the connection. The protocols for offers (shared services)
-/// and for the cluster add-on perform their own checks on individual offers and operations.
+/// Returns `true` if the permit allows the connection. The protocols for shared services and the
+/// cluster add-on also check permissions for each service or operation themselves.
 pub(super) fn allows(permit: &Permit, direction: Direction, protocol: &str) -> bool {
     let allowed = match direction {
         Direction::Inbound => &permit.inbound,

@@ -4,12 +4,13 @@
 //! checks. Each protocol opens its own QUIC connections over that path, so a bulk transfer on one
 //! protocol does not delay the others.
 //!
-//! The benefit was measured on a 20 Mbit/s link with a 40 ms round-trip time, during a bulk
-//! transfer on five streams. A 100-byte message had a round-trip time of 73 ms on a separate
-//! connection. On the transfer's own connection, it took 430 ms even at a higher priority, because
-//! all streams share the congestion window, the send buffer and flow control. Each additional
-//! connection costs one round trip for the handshake, 63 KiB of memory at each end, and a keepalive
-//! every 100 seconds.
+//! In a benchmark, a bulk transfer ran on five streams over a 20 Mbit/s link with a 40 ms
+//! round-trip time. A 100-byte message completed a round trip in 73 ms on a separate connection.
+//! When it shared the transfer's connection, it took 430 ms even at a higher priority, because all
+//! streams share the congestion window, the send buffer and flow control.
+//!
+//! Each additional connection costs one round trip for the handshake, 63 KiB of memory at each end,
+//! and a keepalive every 100 seconds.
 //!
 //! This design is also compatible with older nodes, which reject the handshake if they do not
 //! recognize the protocol's ALPN identifier. The caller gets a distinct error in that case,
@@ -55,14 +56,14 @@ use crate::trace::Span;
 const MAX_HANDSHAKE_RETRIES: u32 = 30;
 const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A handle for opening and accepting the connections of one application protocol.
+/// A handle for opening and accepting connections for a single application protocol.
 ///
 /// Create a handle with [`Node::protocol`]. Its connections are separate from those of other
 /// protocols, and from those of [`Node::connect`] and [`Node::accept`].
 ///
 /// Clones share the same queue of incoming connections. When the last clone is dropped, the node
-/// stops accepting the protocol, but connections that you have already opened or accepted stay
-/// open. The handle does not keep the node alive.
+/// stops accepting new connections for the protocol, but connections that you have already opened
+/// or accepted stay open. The handle does not keep the node alive.
 ///
 /// [`Node::accept`]: crate::Node::accept
 /// [`Node::connect`]: crate::Node::connect
@@ -107,8 +108,9 @@ impl Protocol {
 
     /// Connects to an online peer using this protocol.
     ///
-    /// This works like [`Node::connect`], and reuses the existing path to the peer if there is one.
-    /// Otherwise, if this node is disconnected from the server, the call waits until it reconnects.
+    /// This works like [`Node::connect`] and reuses any existing path to the peer. If there is no
+    /// path and this node is disconnected from the server, the call waits until the node
+    /// reconnects.
     ///
     /// # Errors
     ///
@@ -349,8 +351,8 @@ impl Dialer {
             let mut has_left = false;
             let watching = async {
                 departure(self.shared.subscribe(), trim(&peer.0)).await;
-                // Keep trying, because the peer may have only lost its server connection and can
-                // still respond.
+                // Keep trying, because the peer may just have lost its server connection and still
+                // be able to respond.
                 has_left = true;
                 pending().await
             };
@@ -360,7 +362,7 @@ impl Dialer {
                 outcome = self.try_connect(protocol, peer, true, span) => outcome,
             };
             match outcome {
-                // The failure belongs to the peer's previous session, so wait for its next one.
+                // The failure belongs to the peer's previous session, so wait for it to rejoin.
                 Err(ConnectError::Refused(_) | ConnectError::Handshake(_)) if has_left => {}
                 Err(ConnectError::Handshake(QuicError::Refused | QuicError::Lost(_) | QuicError::NoPath))
                     if retries < MAX_HANDSHAKE_RETRIES =>
@@ -424,7 +426,7 @@ impl Dialer {
     ) -> Result<watch::Receiver<Permit>, ConnectError> {
         let permit = self.shared.permit(peer).ok_or(QuicError::NoPath)?;
         if !allows(&permit.borrow(), direction, protocol) {
-            let detail = format!("no access rule allows connecting to this peer with protocol {protocol}");
+            let detail = format!("the access rules do not allow {protocol} connections to this peer");
             return Err(ConnectError::Refused(Refusal::new(Code::AccessDenied).detail(detail)));
         }
         Ok(permit)

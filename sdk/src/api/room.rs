@@ -70,7 +70,7 @@ pub enum RoomError {
     /// This node is already in the room through another [`Room`] handle.
     #[error("this node is already in the room; use the existing handle, or drop it first")]
     InUse,
-    /// The node is not allowed to enter the room or to stay in it. The [`Refusal`] contains the
+    /// The node was denied entry to the room or was removed from it. The [`Refusal`] contains the
     /// reason.
     #[error("{}: {}", .0.code, .0.hint)]
     Refused(Refusal),
@@ -85,12 +85,12 @@ pub enum RoomError {
 ///
 /// # Leaving
 ///
-/// Dropping the handle leaves the room and closes any connections that are allowed only by a
-/// `same-room` access rule.
+/// Dropping the handle leaves the room and closes any connections that depend on a `same-room`
+/// access rule.
 ///
-/// To avoid losing data, a node in a cluster with access rules does not leave right away. It first
-/// waits for any connections to other members that are already closing to deliver their data. If
-/// you still hold an open connection to a member, the node leaves after just one second.
+/// In a cluster with access rules, the node delays leaving to avoid losing data. If its connections
+/// to other members are already closing, it waits for them to finish delivering their data. If you
+/// are still holding one of those connections open, it waits only one second.
 ///
 /// # Reconnecting
 ///
@@ -118,7 +118,7 @@ pub enum RoomError {
 ///
 /// [`Node::room`]: crate::Node::room
 #[derive(Debug)]
-#[must_use = "dropping it leaves the room"]
+#[must_use = "the node leaves the room when this handle is dropped"]
 pub struct Room {
     roster: Arc<Mutex<Roster>>,
     changes: mpsc::Receiver<()>,

@@ -246,7 +246,7 @@ impl Shared {
         self.state.lock().has_relay
     }
 
-    /// Replaces the list of the cluster's servers, and returns the previous list.
+    /// Replaces the list of the cluster's servers and returns the previous list.
     pub(crate) fn replace_known_servers(&self, urls: Vec<String>) -> Vec<String> {
         std::mem::replace(&mut self.state.lock().known_servers, urls)
     }
@@ -337,7 +337,7 @@ impl Shared {
         self.state.lock().membership = Some(membership);
     }
 
-    /// Computes the clock offset from the server's current time.
+    /// Updates the clock offset, given the server's current time.
     pub(crate) fn set_server_time(&self, server_unix_ms: Option<u64>) {
         self.state.lock().clock_ahead_ms =
             server_unix_ms.map(|server| crate::clock::unix_ms().cast_signed() - server.cast_signed());
@@ -482,7 +482,7 @@ impl Shared {
         held
     }
 
-    /// Removes the peer's entry and returns `true` if no connections to the peer remain.
+    /// If no connections to the peer remain, removes its entry and returns `true`.
     pub(crate) fn unused(&self, peer: &NodeId) -> bool {
         let mut state = self.state.lock();
         let unused = state.uses.get(peer).is_none_or(|held| held.strong_count() == 0);

@@ -10,7 +10,7 @@ use thiserror::Error;
 ///
 /// [`Node::undelivered`]: crate::Node::undelivered
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{peer_name} may not have received all data sent on protocol {protocol}: {reason}")]
+#[error("{peer_name} may not have received all of the data sent over protocol {protocol}: {reason}")]
 #[non_exhaustive]
 pub struct Undelivered {
     /// The ID of the peer.

@@ -3,10 +3,11 @@
 //! Concurrent calls for the same peer share a single request to the agent, so the server only has
 //! to introduce the two nodes once.
 //!
-//! A request is kept for a short time after all of its callers have canceled. Otherwise, a
-//! `connect` future that keeps losing a `select!` would request a new introduction on every
-//! iteration of the loop, which would quickly hit the server's rate limit. Each introduction also
-//! comes with new keys for connectivity checks, and the peer only stores a few of those at a time.
+//! A request is kept for a short time after all of its callers have canceled. This matters when
+//! `connect` is called in a `select!` loop and is canceled on every iteration. If each call
+//! requested a new introduction, the node would quickly hit the server's rate limit. Every
+//! introduction also generates new keys for connectivity checks, and the peer only stores a few
+//! keys at a time.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -16,14 +17,15 @@ use meetpoint_proto::{Code, NodeId, Timers};
 
 use crate::api::command::ConnectReply;
 
-/// How often a request is checked for remaining callers. Each new caller restarts the interval.
+/// How often to check whether a request still has any callers. Each new caller restarts the
+/// interval.
 const ABANDON_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The peer that a `connect` call refers to.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     /// The peer's name or ID, exactly as the application passed it.
-    pub(super) word: String,
+    pub(super) name_or_id: String,
     /// The ID that the name resolves to, if the peer is online.
     pub(super) id: Option<NodeId>,
     /// Whether to wait for the peer if it is offline.
@@ -33,7 +35,7 @@ pub(super) struct Target {
 impl Target {
     /// Returns whether calls for the two targets can share a request.
     fn is_equivalent(&self, other: &Self) -> bool {
-        let is_same_peer = self.word == other.word || (self.id.is_some() && self.id == other.id);
+        let is_same_peer = self.name_or_id == other.name_or_id || (self.id.is_some() && self.id == other.id);
         is_same_peer && self.wait == other.wait
     }
 }
@@ -60,7 +62,7 @@ impl Request {
     /// Removes and returns the callers that should be retried instead of receiving this error.
     ///
     /// A "peer is offline" error may be stale for a late caller, because the peer could have joined
-    /// after the server responded but before that caller called `connect`.
+    /// between the server's response and the late `connect` call.
     pub(super) fn take_retryable_callers(&mut self, refusal: &Refusal) -> Vec<ConnectReply> {
         if refusal.code == Code::PeerOffline { std::mem::take(&mut self.late_callers) } else { Vec::new() }
     }
@@ -116,7 +118,7 @@ impl Connects {
     }
 
     /// Marks the pending requests for a peer as outdated, so that new callers do not share them.
-    pub(super) fn outdate(&mut self, peer: &NodeId) {
+    pub(super) fn mark_outdated(&mut self, peer: &NodeId) {
         for request in self.requests.values_mut() {
             if request.target.id == Some(*peer) {
                 request.is_outdated = true;
@@ -135,7 +137,7 @@ impl Connects {
         self.abandon_checks.next()
     }
 
-    /// Removes the next request that all callers have canceled, and returns its number.
+    /// Removes the next request that has no callers left and returns its number.
     pub(super) fn pop_abandoned(&mut self, now: Instant) -> Option<u32> {
         loop {
             let number = self.abandon_checks.pop_due(now)?;
@@ -158,7 +160,7 @@ mod tests {
     const BOB: NodeId = NodeId::from_bytes([1; 32]);
 
     fn bob(name_or_id: &str) -> Target {
-        Target { word: name_or_id.to_owned(), id: Some(BOB), wait: false }
+        Target { name_or_id: name_or_id.to_owned(), id: Some(BOB), wait: false }
     }
 
     fn canceled_caller() -> Vec<ConnectReply> {
@@ -174,7 +176,7 @@ mod tests {
         assert_eq!(connects.add(now, &bob(&BOB.to_string()), canceled_caller()), None);
         assert_eq!(connects.add(now, &Target { id: None, ..bob("carol") }, canceled_caller()), Some(2));
 
-        connects.outdate(&BOB);
+        connects.mark_outdated(&BOB);
         assert_eq!(connects.add(now, &bob("bob"), canceled_caller()), Some(3));
 
         let mut request = connects.take(1).unwrap();

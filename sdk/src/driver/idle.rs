@@ -1,8 +1,8 @@
-//! Keeps the path to a peer open for a short time after the last connection to it has closed.
+//! Keeps the path to a peer open for a short time after the peer's last connection closes.
 //!
-//! QUIC still needs the path to notify the peer of the close, and may have to retransmit that
-//! packet. In addition, an application that reconnects immediately can reuse the path instead of
-//! asking the server for a new introduction to the peer, which is rate-limited.
+//! QUIC still needs the path to send the closing packet and, if necessary, retransmit it. An
+//! application that reconnects right away can also reuse the path. This saves asking the server to
+//! introduce the two nodes again, which is a rate-limited request.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,9 +1,10 @@
-//! Manages the connections that let peers introduce each other while the server is offline.
+//! Manages the connections that let nodes find each other through a mutual peer while the server is
+//! offline.
 //!
-//! A node that introduces its peers to each other is an *introducer*, and the peers that use it are
-//! its *guests*. This module handles both outgoing connections to introducers and incoming
-//! connections from guests. The connections use an internal protocol that is registered in the same
-//! way as the application's protocols ([`crate::quic`]).
+//! The mutual peer is called an *introducer*, and the nodes that use it are its *guests*. This
+//! module handles both outgoing connections to introducers and incoming connections from guests.
+//! The connections use an internal protocol that is registered in the same way as the application's
+//! protocols ([`crate::quic`]).
 
 use std::collections::HashMap;
 use std::time::Instant;

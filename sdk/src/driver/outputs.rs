@@ -118,7 +118,7 @@ impl Driver {
         let Some(options) = self.parts.servers.get(server).cloned() else { return };
         let trials = self.trials.clone();
         self.spawn("server probe", async move {
-            let trial = control::try_open(options).await;
+            let trial = control::probe_server(options).await;
             // The driver may be gone.
             let _ = trials.send((server, trial)).await;
         });
@@ -235,7 +235,7 @@ impl Driver {
         let Some(mut request) = self.connects.take(request) else { return };
         let unanswered = result.as_ref().err().map(|refusal| request.take_retryable_callers(refusal));
         if let Some(callers) = unanswered.filter(|callers| !callers.is_empty()) {
-            self.connect(request.target.word.clone(), request.target.wait, callers);
+            self.connect(request.target.name_or_id.clone(), request.target.wait, callers);
         }
         let result = result.map(|peer| (peer, self.parts.shared.use_peer(peer)));
         for caller in request.into_callers() {
@@ -336,7 +336,7 @@ impl Driver {
             Ended::Left => {}
             Ended::Rejected(refusal) => {
                 let (reason, _remedy) = refusal.code.reason_and_remedy();
-                self.abort_connections(&format!("the node was rejected by its cluster: {reason}"));
+                self.abort_connections(&format!("the node was rejected by the server: {reason}"));
             }
             Ended::NoServer => self.abort_connections("the node gave up trying to reach a server"),
         }

@@ -1,7 +1,7 @@
 //! The probe socket for NAT behavior discovery (RFC 5780).
 //!
-//! The socket is bound to a fresh port. This guarantees a new NAT mapping, through which nothing
-//! has been sent to the server's alternate address yet.
+//! The tests need a NAT mapping that has never sent anything to the server's alternate address.
+//! Binding the socket to a new port guarantees this.
 
 use std::io;
 use std::net::SocketAddr;

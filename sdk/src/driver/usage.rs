@@ -1,7 +1,7 @@
 //! Detects whether application data is flowing between this node and a peer.
 //!
 //! The agent sends a connectivity check on an active path every five seconds. On an idle path, it
-//! sends only enough of them to keep the NAT mapping alive.
+//! sends checks just often enough to keep the NAT mapping alive.
 //!
 //! QUIC does not report what it is sending, so activity is inferred from the packet counters in the
 //! path table ([`crate::socket::paths`]). An occasional burst of a few packets is treated as a QUIC
@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use meetpoint_proto::NodeId;
 
-use crate::socket::paths::Flow;
+use crate::socket::paths::PacketCounts;
 
 /// How often the counts are read.
 pub(crate) const READ_INTERVAL: Duration = Duration::from_millis(500);
 /// The most packets of one burst that may be a keepalive. It is acknowledged once, or a few times if it was repeated. While
 /// the path is broken QUIC repeats it, two packets at a time, until there is another path.
-const MAX_KEEPALIVE_PACKETS: Flow = Flow { sent: 16, received: 3, has_data: false };
+const MAX_KEEPALIVE_PACKETS: PacketCounts = PacketCounts { sent: 16, received: 3, has_data: false };
 /// After so many readings without a packet a burst is over.
 const QUIET_TICKS: u32 = 4;
 /// After so many readings without a packet a flow of data has paused.
@@ -49,8 +49,8 @@ pub(crate) enum PathActivity {
 
 #[derive(Debug, Default)]
 struct Burst {
-    seen: Flow,
-    total: Flow,
+    seen: PacketCounts,
+    total: PacketCounts,
     quiet: u32,
     unheard: u32,
     /// The count of received packets when the peer was last unheard.
@@ -72,12 +72,12 @@ impl Usage {
     }
 
     /// Compares the counts of all watched peers with those of the last reading.
-    pub(crate) fn read(&mut self, flows: &BTreeMap<NodeId, Flow>) -> Vec<(NodeId, PathActivity)> {
+    pub(crate) fn read(&mut self, flows: &BTreeMap<NodeId, PacketCounts>) -> Vec<(NodeId, PathActivity)> {
         self.bursts.retain(|peer, _| flows.contains_key(peer));
         let mut told = Vec::new();
         for (peer, flow) in flows {
             // The packet that began the burst is counted already.
-            let seen = Flow { sent: flow.sent.saturating_sub(1), ..*flow };
+            let seen = PacketCounts { sent: flow.sent.saturating_sub(1), ..*flow };
             let burst = self.bursts.entry(*peer).or_insert(Burst { seen, ..Burst::default() });
             if burst.unheard > 0 && burst.unheard_at == Some(flow.received) {
                 told.push((*peer, PathActivity::StillUnheard));
@@ -100,7 +100,7 @@ impl Usage {
 }
 
 impl Burst {
-    fn read(&mut self, flow: Flow) -> Option<PathActivity> {
+    fn read(&mut self, flow: PacketCounts) -> Option<PathActivity> {
         let sent = flow.sent.saturating_sub(self.seen.sent);
         let received = flow.received.saturating_sub(self.seen.received);
         self.seen = flow;
@@ -168,7 +168,7 @@ mod tests {
         for (number, (readings, expect)) in cases.iter().enumerate() {
             let peer = NodeId::from_bytes([1; 32]);
             // Counted before the watch began.
-            let mut flow = Flow { sent: 1_000, received: 900, has_data: false };
+            let mut flow = PacketCounts { sent: 1_000, received: 900, has_data: false };
             let mut usage = Usage::default();
             let mut told = Vec::new();
             for (at, (sent, received)) in readings.iter().enumerate() {
@@ -176,8 +176,11 @@ mod tests {
                 flow.received += received;
                 if at == 0 {
                     // The watch is woken by the first packet, and has seen the others come.
-                    let before =
-                        Flow { sent: flow.sent - sent + 1, received: flow.received - received, ..flow };
+                    let before = PacketCounts {
+                        sent: flow.sent - sent + 1,
+                        received: flow.received - received,
+                        ..flow
+                    };
                     usage.read(&BTreeMap::from([(peer, before)]));
                 }
                 told.extend(
@@ -197,7 +200,8 @@ mod tests {
             [(true, vec![(peer, Busy), (peer, Unheard)]), (false, vec![(peer, Unheard)])]
         {
             let mut usage = Usage::default();
-            let mut read = |sent| usage.read(&BTreeMap::from([(peer, Flow { sent, received: 0, has_data })]));
+            let mut read =
+                |sent| usage.read(&BTreeMap::from([(peer, PacketCounts { sent, received: 0, has_data })]));
 
             assert_eq!(read(1), []);
             assert_eq!(read(3), expected);
@@ -207,7 +211,10 @@ mod tests {
     #[test]
     fn peer_that_is_gone_is_forgotten() {
         let mut usage = Usage::default();
-        usage.read(&BTreeMap::from([(NodeId::from_bytes([1; 32]), Flow { sent: 1, ..Flow::default() })]));
+        usage.read(&BTreeMap::from([(
+            NodeId::from_bytes([1; 32]),
+            PacketCounts { sent: 1, ..PacketCounts::default() },
+        )]));
         assert!(usage.is_watching());
         usage.read(&BTreeMap::new());
         assert!(!usage.is_watching());

@@ -6,17 +6,17 @@
 //! Blocked attempts are counted in `SocketStats::blocked`.
 //!
 //! A `clippy.toml` forbids socket calls that would bypass the filter. The one exception is the
-//! `mdns-sd` crate, which opens its own sockets, but only on interfaces with private addresses.
+//! `mdns-sd` crate, which opens its own sockets. It is restricted to interfaces with private
+//! addresses.
 //!
 //! Addresses are classified as they appear on the wire. An IPv6 address that embeds an IPv4 address
 //! (NAT64, 6to4) counts as public, even if the embedded address is private.
 //!
-//! DNS lookups also send packets, so a sealed node first looks for a name in the hosts file. It
-//! uses the system resolver only if all of the machine's name servers have private or loopback
-//! addresses. If the machine uses a local stub resolver, the same condition applies to the upstream
-//! servers that systemd reports. If the name servers cannot be determined, no lookup is made.
-//! Multicast lookups for `.local` names, where the system supports them, never leave the local
-//! link.
+//! DNS lookups also send packets, so a sealed node checks the hosts file first. Before falling back
+//! to the system resolver, it verifies that every name server has a private or loopback address.
+//! With a local stub resolver, this includes the upstream servers that systemd reports. The lookup
+//! is blocked if any name server is public or if the name servers cannot be determined. Multicast
+//! lookups for `.local` names never leave the local link.
 //!
 //! This module only filters traffic. It does not decide what to send, or where.
 
@@ -62,14 +62,15 @@ pub enum Blocked {
     PortMapping,
     /// A DNS lookup was blocked, because the given name server does not have a private address.
     #[error(
-        "DNS server {0} does not have a private address, and this node is restricted to a PRIVATE cluster; \
-         specify the server by IP address, or add its name to {HOSTS_FILE}"
+        "cannot use public DNS server {0} because this node is restricted to a PRIVATE cluster; \
+         specify the Meetpoint server by IP address or add its host name to {HOSTS_FILE}"
     )]
     NameServer(IpAddr),
     /// A DNS lookup was blocked, because the system's name servers could not be determined.
     #[error(
-        "cannot determine which DNS servers this machine uses, and this node is restricted to a PRIVATE \
-         cluster; specify the server by IP address, or add its name to {HOSTS_FILE}"
+        "DNS lookup blocked: this node is restricted to a PRIVATE cluster and cannot verify that \
+         this machine's DNS servers are private; specify the Meetpoint server by IP address or add \
+         its host name to {HOSTS_FILE}"
     )]
     UnknownNameServers,
 }

@@ -1,12 +1,13 @@
-//! Lists the machine's IP addresses and determines which of them it uses to reach the internet.
+//! Lists the machine's IP addresses and determines which ones are used to reach the internet.
 //!
 //! [`Watch`] signals when the addresses or routes may have changed. On Linux, the kernel reports
 //! changes on a netlink socket. The messages are not parsed, because the reaction is always the
 //! same: read the addresses and routes again. Addresses and routes are also polled every few
 //! seconds. On other systems, polling is the only way to detect changes.
 //!
-//! The `if-watch` crate is not used because it only reports address changes, whereas a new uplink
-//! often shows up first, or only, in the default route. It would also add about 20 dependencies.
+//! The `if-watch` crate is not used because it only reports address changes. A change to the
+//! default route is often the first sign of a new uplink, and sometimes the only one. The crate
+//! would also add about 20 dependencies.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

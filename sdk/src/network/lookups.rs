@@ -1,8 +1,9 @@
-//! Caches DNS results and serves them while the system resolver is slow, similar to RFC 8767.
+//! Caches DNS results and falls back to them when the system resolver is slow, much like
+//! serve-stale (RFC 8767).
 //!
 //! If a name server is down or ignores IPv6 queries, a lookup can take longer than the connection
-//! timeout. The lookup therefore keeps running after the connection attempt has timed out, and the
-//! next attempt uses its result.
+//! timeout. When that happens, the lookup keeps running in the background so that the next
+//! connection attempt can use the result.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Finds the addresses of the first few routers on the way to a server, like traceroute.
+//! Finds the addresses of the first few routers on the route to a server, like traceroute.
 //!
 //! When a datagram's TTL expires, the router drops it and sends back an ICMP error (RFC 792).
 //!

@@ -1,5 +1,5 @@
-//! Gives access to the clients for two add-ons: logs, and the block directory, which tracks which
-//! nodes store which data.
+//! Accessors for the two add-on clients: logs and the block directory (an index of which nodes
+//! store which data).
 //!
 //! Each client starts on first use, so the linker can remove it from programs that never use it.
 
@@ -10,8 +10,8 @@ use crate::addons::directory::{Directory, DirectoryError, Settings};
 use crate::addons::logs::Logs;
 use crate::api::context::NodeContext;
 
-/// A directory client with custom settings. It starts together with the node, because the settings
-/// must be validated and the client's journal may contain unsent updates.
+/// A directory client with custom settings. It starts with the node rather than on first use,
+/// because the settings must be validated and the journal may contain unsent updates.
 #[derive(Clone)]
 pub(super) struct ConfiguredDirectory {
     settings: Settings,

@@ -66,7 +66,7 @@ const PORT_LEASE: Duration = Duration::from_secs(20 * 60);
 const PORT_LEASES: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(24 * 60 * 60));
 /// Upper limit for the path loss timeout, the linger timeout and the maximum age of a datagram.
 const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
-/// The cap for limits that may be effectively infinite. `Duration::MAX` would overflow an `Instant`.
+/// Stands in for an unlimited duration. `Duration::MAX` would overflow an `Instant`.
 const FOREVER: Duration = Duration::from_hours(24 * 365 * 30);
 
 /// The future behind [`Builder::start`], boxed so that it is not compiled into the caller's crate.
@@ -199,8 +199,8 @@ impl Builder {
     /// Adds a server by URL, in the form `https://HOST:PORT` or `http://HOST:PORT`.
     ///
     /// You can add up to 32 servers for the same cluster. The node is connected to one of them at a
-    /// time. If it loses that connection, it first retries the last server that worked, and then
-    /// tries the others in random order.
+    /// time. If it loses that connection, it retries the last server that worked before trying the
+    /// others in random order.
     ///
     /// # Examples
     ///
@@ -222,12 +222,11 @@ impl Builder {
         self
     }
 
-    /// Adds a server by its *seed*, an address in the form `name@host:port` at which nodes can
-    /// reach it.
+    /// Adds a server by its *seed* address, in the form `name@host:port`.
     ///
-    /// The node connects using HTTPS, with two exceptions. It uses plain HTTP if the seed is on the
-    /// local machine, or if [`Builder::insecure_http`] is enabled and no certificate fingerprint is
-    /// known.
+    /// The node normally connects over HTTPS. It uses plain HTTP in two cases: when the seed is on
+    /// the local machine, and when [`Builder::insecure_http`] is enabled and no certificate
+    /// fingerprint is known.
     ///
     /// # Examples
     ///
@@ -380,9 +379,9 @@ impl Builder {
     /// of them, which lets you rotate secrets while nodes are running. See also
     /// [`Node::set_cluster_secrets`].
     ///
-    /// Over HTTPS, the secret also authenticates the server. If the server's certificate does not
-    /// match a known fingerprint and is not signed by a CA that the system trusts, the server must
-    /// prove that it knows the secret before the node reveals anything about itself.
+    /// Over HTTPS, the secret also authenticates the server. If the server's certificate cannot be
+    /// verified against a known fingerprint or a trusted CA, the server must prove that it knows
+    /// the secret before the node reveals anything about itself.
     ///
     /// # Examples
     ///
@@ -427,8 +426,8 @@ impl Builder {
 
     /// Trusts servers whose TLS certificate has the given fingerprint.
     ///
-    /// You need this if the server's certificate is not signed by a public certificate authority,
-    /// unless the node has a cluster secret or a join token that contains the fingerprint. If you
+    /// Use this when the server's certificate is not signed by a public CA. You do not need it if
+    /// the node has a cluster secret, or if its join token already contains the fingerprint. If you
     /// add several fingerprints, each server may match any of them.
     ///
     /// # Examples
@@ -527,8 +526,8 @@ impl Builder {
     /// restarts.
     ///
     /// If the file does not exist, a new key is generated and saved with mode 0600. Without a key
-    /// file or a [key](Builder::key), the node generates a new key each time it starts, and the
-    /// server removes the node from the registry when it leaves the cluster.
+    /// file or a [key](Builder::key), the node is ephemeral: it generates a new key on every start
+    /// and is removed from the server's registry when it leaves the cluster.
     ///
     /// # Examples
     ///
@@ -554,14 +553,14 @@ impl Builder {
     /// Sets the node's public address.
     ///
     /// Use this if the address is not assigned to a local interface, for example behind a cloud
-    /// provider's 1:1 NAT. The node binds to the port in this address unless you also set
-    /// [`Builder::port`] or [`Builder::udp_addr`].
+    /// provider's 1:1 NAT. By default, the node binds to the port in this address. To use a
+    /// different local port, set [`Builder::port`] or [`Builder::udp_addr`].
     pub fn node_addr(mut self, addr: SocketAddr) -> Self {
         self.node_addr = Some(addr);
         self
     }
 
-    /// Sets the local address and port to which the node binds its UDP socket.
+    /// Sets the local address and port of the node's UDP socket.
     ///
     /// By default, the node binds to a free port on all addresses. If you specify a particular IPv4
     /// or IPv6 address, it uses only that address.
@@ -643,7 +642,7 @@ impl Builder {
     /// `socks5://[USER:PASSWORD@]HOST:PORT`. An empty string disables the proxy.
     ///
     /// By default, the node honors the `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` environment
-    /// variables and falls back to a direct connection if the proxy they specify fails.
+    /// variables and connects directly if that proxy fails.
     ///
     /// The node still tries to use UDP when a proxy is set. A node that
     /// [requires](Builder::expect_network) a private cluster never uses a proxy.
@@ -741,7 +740,7 @@ impl Builder {
         self
     }
 
-    /// Shuts the node down if it cannot join any server for the given duration.
+    /// Shuts the node down if it is unable to join through any server within `limit`.
     ///
     /// During startup, this limit replaces [`Builder::start_timeout`]. If the limit is reached
     /// after the node has started, the node emits [`Event::GivenUp`]. By default, a node that has
@@ -797,8 +796,8 @@ impl Builder {
 
     /// Sets whether the node may request a port mapping from its router using PCP, NAT-PMP or UPnP.
     ///
-    /// The node requests a mapping only on networks where it is useful. Defaults to `true`, but has
-    /// no effect unless the `portmap` feature is enabled.
+    /// The node only requests a mapping on networks where one would help. Defaults to `true`, but
+    /// has no effect unless the `portmap` feature is enabled.
     pub fn port_mapping(mut self, allow: bool) -> Self {
         self.maps_port = allow;
         self
@@ -897,10 +896,11 @@ impl Builder {
 
     /// Allows traffic to be routed through another node when that reduces latency.
     ///
-    /// Such a route is called a *detour*. The node switches to a detour once it has been at least
-    /// 10% or 5 ms faster than the current path, measured by round-trip time, for the duration
-    /// given by `after`. Enabling detours also makes this node forward up to 50,000 datagrams per
-    /// second for its peers. The default is `None`, which disables both detours and forwarding.
+    /// Such a route is called a *detour*. To qualify, a detour's round-trip time must be at least
+    /// 10% or 5 ms lower than the current path's. The node switches once the detour has kept that
+    /// lead for the duration given by `after`. Enabling detours also makes this node forward up to
+    /// 50,000 datagrams per second for its peers. The default is `None`, which disables both
+    /// detours and forwarding.
     ///
     /// The forwarding node must also have this setting enabled and must have direct paths to both
     /// ends. It cannot read the traffic it forwards.
@@ -920,8 +920,8 @@ impl Builder {
     /// Starts the node and waits until it has joined the cluster.
     ///
     /// If the server is unreachable, this method retries until the [start
-    /// timeout](Builder::start_timeout) expires. If no server or source is configured, it logs a
-    /// warning and tries the local server at `default@127.0.0.1:8080`.
+    /// timeout](Builder::start_timeout) expires. If no server or source is configured, the node
+    /// logs a warning and tries the local server at `default@127.0.0.1:8080`.
     ///
     /// # Errors
     ///
@@ -984,8 +984,8 @@ impl Builder {
         })
     }
 
-    /// Starts a new join attempt after a failed one. Retries until the failed attempt has released
-    /// the UDP port.
+    /// Tries to join again after a failed attempt, retrying while that attempt still holds the UDP
+    /// port.
     async fn join_again(self) -> Result<Node, StartError> {
         let until = Instant::now() + PORT_RELEASE_TIMEOUT;
         loop {
@@ -1067,7 +1067,7 @@ impl Builder {
         Ok(egress)
     }
 
-    /// Returns the address to which the UDP socket is bound.
+    /// Returns the bind address for the UDP socket.
     fn bind_addr(&self) -> SocketAddr {
         let ip = self.udp_addr.map_or(Ipv4Addr::UNSPECIFIED.into(), |addr| addr.ip());
         let port = self.port.or(self.udp_addr.or(self.node_addr).map(|addr| addr.port()));

@@ -1,9 +1,8 @@
 //! Explains why the path to a peer is direct, relayed or unavailable, based on what this node
 //! knows.
 //!
-//! The node learns about a peer's NAT only when it is introduced to that peer, whereas the server
-//! (`meetpoint explain`) always knows about both NATs. The node and the server use the same
-//! function to build the message.
+//! The server builds its explanation (`meetpoint explain`) with the same function, but it always
+//! knows about both NATs. A node only learns about a peer's NAT once the two have been introduced.
 
 use std::time::Instant;
 
@@ -89,7 +88,7 @@ fn obstacles(name: &str, shared: &Shared) -> Vec<String> {
     let mut found = Vec::new();
     if let Some(error) = shared.server_error() {
         found.push(format!(
-            "{name} is disconnected from its server, so it does not know which peers are online: {error}"
+            "{name} is disconnected from the server and cannot tell which peers are online: {error}"
         ));
     }
     if let Some(OpenOptions { server, egress, .. }) = &*shared.server().borrow() {

@@ -11,11 +11,11 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::driver::Stage;
 
-/// While a node is waiting for approval, its deadline is extended based on the retry delay that the
-/// server suggests. This constant caps that delay.
+/// Upper bound on the server's suggested retry delay, which is used to extend the deadline while
+/// the node is waiting for approval.
 const MAX_APPROVAL_RETRY_DELAY: Duration = Duration::from_secs(60);
-/// How far the deadline is extended behind a captive portal. This must be longer than the interval
-/// between two attempts.
+/// How far to extend the deadline while the node is behind a captive portal. This must be longer
+/// than the interval between attempts.
 const MAX_PORTAL_RETRY_DELAY: Duration = Duration::from_secs(120);
 
 /// Waits until the first join has succeeded or failed permanently, and returns that stage. Returns

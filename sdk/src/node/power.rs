@@ -36,9 +36,10 @@ impl Node {
     /// Takes the node offline until you call [`Node::resume`].
     ///
     /// The node disconnects from the server and emits [`Event::Disconnected`]. While it is
-    /// suspended, calls that need the server wait, and leases are not renewed. Connections stay
-    /// open until the [path loss timeout](crate::Builder::path_loss_timeout) expires. The call has
-    /// no effect if the node is already suspended.
+    /// suspended, leases are not renewed, and any call that needs the server waits until the node
+    /// resumes. Connections stay open until the [path loss
+    /// timeout](crate::Builder::path_loss_timeout) expires. The call has no effect if the node is
+    /// already suspended.
     ///
     /// # Cancel safety
     ///
@@ -66,8 +67,8 @@ impl Node {
     /// Brings the node back online after [`Node::suspend`].
     ///
     /// This method returns without waiting for the node to reconnect. The node rejoins the cluster
-    /// and restores the paths of its connections in the background. The call has no effect if the
-    /// node is not suspended.
+    /// and reestablishes paths to its peers in the background. The call has no effect if the node
+    /// is not suspended.
     ///
     /// # Cancel safety
     ///

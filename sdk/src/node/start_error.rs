@@ -17,8 +17,8 @@ use crate::sources::ServerError;
 
 /// An error returned by [`Builder::start`] or [`Node::set_cluster_secrets`].
 ///
-/// The error message includes the underlying cause. To keep it from appearing twice when you print
-/// the error chain, [`source`](std::error::Error::source) does not return it.
+/// The error message includes the underlying cause. [`source`](std::error::Error::source) does not
+/// return that cause, so it appears only once when you print the error chain.
 ///
 /// [`Builder::start`]: crate::Builder::start
 /// [`Node::set_cluster_secrets`]: crate::Node::set_cluster_secrets
@@ -51,7 +51,7 @@ pub enum StartError {
     /// The value passed to [`Builder::membership`] is malformed.
     ///
     /// [`Builder::membership`]: crate::Builder::membership
-    #[error("invalid saved membership: {0}")]
+    #[error("failed to parse the saved membership certificate: {0}")]
     Membership(ParseMembershipCertificateError),
     /// The node's capabilities, datacenter, rack or metadata are invalid or exceed their limits.
     #[error(transparent)]

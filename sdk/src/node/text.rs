@@ -5,7 +5,7 @@ use std::ops::Deref;
 /// A string argument, such as a `&str` or a `String`.
 ///
 /// This trait is implemented for `str` and for every type that dereferences to it, directly or
-/// indirectly. Unlike `AsRef<str>`, it therefore covers everything that coerces to `&str`, such as
+/// indirectly. Unlike `AsRef<str>`, it covers everything that coerces to `&str`, such as
 /// `&Arc<String>`.
 pub trait Text {
     /// Copies the value into a new `String`.

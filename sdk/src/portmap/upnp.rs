@@ -1,12 +1,12 @@
 //! Port mapping using UPnP Internet Gateway Device (IGD), versions 1 and 2.
 //!
-//! The client discovers the router with SSDP, reads the control URL from its XML description, and
-//! then sends it SOAP requests. A description may list several port mapping services, in which case
-//! the client uses the one that is connected to the internet.
+//! The client discovers the router with SSDP, reads the control URL from the router's XML
+//! description, and then sends SOAP requests to that URL. A description may list several port
+//! mapping services, in which case the client uses the one that is connected to the internet.
 //!
-//! Only five short messages are needed, so they are implemented here. The `igd-next` crate would
-//! add 15 dependencies, including an HTTP/2 client. It also opens its own sockets, which would
-//! bypass the egress filter ([`crate::network::egress`]).
+//! Only five short messages are needed, so they are implemented here rather than with `igd-next`.
+//! That crate would add 15 dependencies, including an HTTP/2 client. It also opens its own sockets,
+//! which would bypass the egress filter ([`crate::network::egress`]).
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ pub(super) enum UpnpError {
     #[error(transparent)]
     Http(#[from] HttpError),
     /// The device that answered is no router that maps ports.
-    #[error("the UPnP device does not offer a port mapping service")]
+    #[error("the UPnP device does not support port mapping")]
     NoService,
     /// The node has no address towards the router.
     #[error("no local address to map")]

@@ -38,7 +38,7 @@ enum AcceptError {
     Handshake(#[from] ConnectionError),
     #[error("the handshake timed out")]
     TimedOut,
-    #[error("the peer's key does not match the key that was verified for this path")]
+    #[error("the peer presented a different key than the one verified for this path")]
     WrongPath,
     #[error("the handshake task failed: {0}")]
     Task(#[from] JoinError),

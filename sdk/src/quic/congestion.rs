@@ -3,8 +3,8 @@
 //! When a path fails during a transfer, the congestion window is full of packets that will never be
 //! acknowledged. QUIC then sends nothing until its probe timeout fires, and that timeout keeps
 //! doubling during the outage. To avoid this wait, the controller lets a few extra packets through
-//! as soon as a new path is available. The extra allowance ends once one of them is acknowledged.
-//! [`stale_rtt`] compensates for acknowledgments that were delayed by the outage.
+//! as soon as a new path is available. The extra allowance ends once one of those packets is
+//! acknowledged. [`stale_rtt`] compensates for acknowledgments that were delayed by the outage.
 //!
 //! In all other respects, the controller is CUBIC with a less aggressive [`slow_start`].
 

@@ -1,10 +1,10 @@
 //! Multiplexes application datagrams and WebRTC flows over a connection's QUIC datagrams.
 //!
 //! Application datagrams are normally sent unchanged. A *flow* is a separate channel for WebRTC
-//! packets (`webrtc` feature). Its packets are prefixed with [`mark::MARK`] and the flow number. An
-//! application datagram that happens to start with the mark is escaped by prefixing it with the
-//! mark and a zero. Flows therefore add no overhead when they are not used, and a node built
-//! without the feature drops their packets.
+//! packets (`webrtc` feature). Flow packets are prefixed with a marker ([`mark::MARK`]) and the
+//! flow number. If an application datagram happens to start with the marker, it is escaped by
+//! prepending the marker and a zero. This way, flows add no overhead for applications that do not
+//! use them. A node built without the feature drops flow packets.
 //!
 //! With the `webrtc` feature, the first read starts a task that receives all of the connection's
 //! datagrams and dispatches them to per-reader queues. A full queue drops its oldest packet,

@@ -52,10 +52,7 @@ pub enum ConnectError {
     /// The peer rejected the connection, because it has no current introduction to this node.
     ///
     /// Connecting again requests a new introduction.
-    #[error(
-        "the peer rejected the connection because it has no current introduction to this node; connect again \
-         to request one"
-    )]
+    #[error("the peer was not expecting a connection from this node and rejected it; try connecting again")]
     Refused,
     /// A path to the peer exists, but the handshake did not complete in time.
     #[error("the handshake with the peer timed out after {} s", HANDSHAKE_TIMEOUT.as_secs())]

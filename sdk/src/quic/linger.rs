@@ -1,4 +1,4 @@
-//! Waits until the peer has acknowledged all written data before a connection is closed.
+//! Delays closing a connection until the peer has acknowledged all written data.
 //!
 //! This is necessary because closing a QUIC connection discards unacknowledged data (RFC 9000,
 //! section 10.2).

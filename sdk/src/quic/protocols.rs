@@ -1,8 +1,7 @@
 //! The application protocols that this node accepts, each with a queue of incoming connections.
 //!
 //! Protocols are negotiated using ALPN (RFC 7301). A peer that does not support a protocol rejects
-//! the handshake, so no connection is established. This holds even for peers that run the earliest
-//! Meetpoint version.
+//! the handshake, so no connection is established. All versions of Meetpoint behave this way.
 
 use std::collections::BTreeMap;
 use std::fmt;

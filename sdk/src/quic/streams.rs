@@ -1,9 +1,9 @@
 //! Tracks the streams of a connection after they have been handed to the application.
 //!
 //! The public API exposes quinn's stream types directly, and existing applications depend on that.
-//! As a result, no code in this crate runs when a stream is finished or dropped. Instead, this
-//! module relies on the only two things it can observe from the outside: whether the peer has
-//! acknowledged the end of a stream, and how many handles to the connection still exist.
+//! As a result, no code in this crate runs when a stream is finished or dropped. This module has to
+//! rely on the only two things it can observe: whether the peer has acknowledged the end of a
+//! stream, and how many handles to the connection still exist.
 
 use std::fmt;
 use std::future::poll_fn;

@@ -1,9 +1,10 @@
 //! Detects when the peer at the other end of a connection is gone.
 //!
 //! Connections should survive interruptions just as TCP connections do, for example when a laptop
-//! sleeps, a router restarts or an address changes. QUIC's idle timeout cannot distinguish these
-//! from a lost peer, because QUIC knows nothing about the path. The idle timeout is set longer than
-//! any of the timeouts here, so that this module gets to decide. It considers a connection lost:
+//! sleeps, a router restarts or an address changes. QUIC's idle timeout cannot distinguish such an
+//! interruption from a lost peer, because QUIC knows nothing about the path. The idle timeout is
+//! deliberately longer than any of the timeouts in this module, so it never fires first. A
+//! connection is considered lost:
 //!
 //! * When there has been no path for longer than the node's path loss timeout.
 //! * Shortly after the server reports that the peer has shut down, or immediately if the peer has
@@ -60,11 +61,11 @@ pub(super) fn lost(
         tokio::select! {
             never = follow(&paths, &peer, &connection, route) => match never {},
             never = report_losses(&paths, peer, &connection) => match never {},
-            () = paths.unrouted_for(&peer, path_loss_timeout) => "all paths to the peer were lost",
-            () = paths.left_for(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => "the peer has left",
+            () = paths.wait_for_sustained_path_loss(&peer, path_loss_timeout) => "all paths to the peer were lost",
+            () = paths.wait_for_sustained_departure(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => "the peer has left",
             () = unanswered_goodbye(&paths, &peer, &connection) => "the peer has left",
-            () = paths.restarted(&peer, process) => "the peer restarted",
-            () = paths.removed(&peer) => "the peer was removed from the cluster",
+            () = paths.wait_for_restart(&peer, process) => "the peer restarted",
+            () = paths.wait_for_removal(&peer) => "the peer was removed from the cluster",
             () = unheard(&paths, &peer, &connection) => "the peer no longer recognizes this connection",
         }
     }
@@ -77,7 +78,7 @@ async fn follow(
     connection: &Connection,
     mut route: Option<Route>,
 ) -> Infallible {
-    route = paths.moved(peer, route).await;
+    route = paths.wait_for_route_change(peer, route).await;
     loop {
         let resuming = async {
             if route.is_some() {
@@ -87,7 +88,7 @@ async fn follow(
         };
         route = tokio::select! {
             never = resuming => match never {},
-            route = paths.moved(peer, route) => route,
+            route = paths.wait_for_route_change(peer, route) => route,
         };
     }
 }
@@ -122,7 +123,7 @@ async fn report_losses(paths: &PathTable, peer: NodeId, connection: &Connection)
     let signals = Signals::of(connection);
     loop {
         signals.heavy_loss().await;
-        paths.note_lossy(peer);
+        paths.mark_lossy(peer);
     }
 }
 
@@ -130,17 +131,17 @@ async fn report_losses(paths: &PathTable, peer: NodeId, connection: &Connection)
 /// lost.
 async fn unanswered_goodbye(paths: &PathTable, peer: &NodeId, connection: &Connection) {
     loop {
-        paths.left(peer).await;
+        paths.wait_for_leave(peer).await;
         // The first probe may seem answered by packets that the peer sent before its goodbye.
         let is_silent =
             async { is_probe_unanswered(connection).await || is_probe_unanswered(connection).await };
         // Without a path nobody can answer, and the peer may be on its way to another network.
         tokio::select! {
             is_silent = is_silent => if is_silent { return },
-            () = paths.unrouted(peer) => {}
-            () = paths.returned(peer) => {}
+            () = paths.wait_for_path_loss(peer) => {}
+            () = paths.wait_for_rejoin(peer) => {}
         }
-        paths.returned(peer).await;
+        paths.wait_for_rejoin(peer).await;
     }
 }
 
@@ -156,9 +157,9 @@ async fn is_probe_unanswered(connection: &Connection) -> bool {
 /// Waits until the connection has received nothing for a long time, although it had a path.
 async fn unheard(paths: &PathTable, peer: &NodeId, connection: &Connection) {
     loop {
-        paths.routed(peer).await;
+        paths.wait_for_path(peer).await;
         let heard = connection.stats().udp_rx.datagrams;
-        let is_routed = timeout(UNHEARD_TIMEOUT, paths.unrouted(peer)).await.is_err();
+        let is_routed = timeout(UNHEARD_TIMEOUT, paths.wait_for_path_loss(peer)).await.is_err();
         if is_routed && connection.stats().udp_rx.datagrams == heard {
             return;
         }

@@ -1,8 +1,8 @@
 //! Runs the task that exchanges control messages with a server.
 //!
-//! The task only encodes, decodes and forwards messages. Interpreting them is up to the agent. The
-//! driver queues outgoing messages on a [`Channel`] and receives incoming messages as
-//! [`ControlEvent`]s.
+//! The task only encodes, decodes and forwards messages. Interpreting them is up to the agent (the
+//! node's state machine). The driver queues outgoing messages on a [`Channel`] and receives
+//! incoming messages as [`ControlEvent`]s.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -31,10 +31,10 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) enum ControlEvent {
     /// The channel has opened. `seeds` contains the URLs of any other seeds that the server listed.
-    Opened { local: SocketAddr, remote: SocketAddr, seeds: Vec<String>, polls: bool },
+    Opened { local: SocketAddr, remote: SocketAddr, seeds: Vec<String>, is_polling: bool },
     /// A message was received from the server.
     Message(ServerMessage),
-    /// The channel has closed. Contains the error if it failed to open.
+    /// The channel has closed or failed to open. In the latter case, this contains the error.
     Closed(Option<OpenError>),
 }
 
@@ -70,7 +70,7 @@ impl Channel {
                         local: polling.local,
                         remote: polling.remote,
                         seeds: polling.seeds.clone(),
-                        polls: true,
+                        is_polling: true,
                     };
                     if events.send((channel_id, opened)).await.is_ok() {
                         let events = &events;
@@ -101,7 +101,7 @@ impl Channel {
 }
 
 /// Probes a server by opening a control channel and closing it immediately.
-pub(crate) async fn try_open(options: OpenOptions) -> Trial {
+pub(crate) async fn probe_server(options: OpenOptions) -> Trial {
     let is_leaderless = match transport::open(&options, false).await {
         Ok(Transport::Polling(polling)) => {
             let is_leaderless = polling.is_leaderless;
@@ -143,7 +143,11 @@ async fn run_websocket(
 ) {
     let Control { mut socket, local, remote, secure, seeds, .. } = control;
     tracing::debug!(%local, %remote, secure, "control channel opened");
-    if events.send((channel_id, ControlEvent::Opened { local, remote, seeds, polls: false })).await.is_err() {
+    if events
+        .send((channel_id, ControlEvent::Opened { local, remote, seeds, is_polling: false }))
+        .await
+        .is_err()
+    {
         return;
     }
 
@@ -183,8 +187,8 @@ async fn run_websocket(
 mod tests {
     use super::*;
 
-    /// A closed channel must not be reported as stuck. The driver discards the events of a stuck
-    /// channel, and they may include the server's reason for rejecting the node.
+    /// A closed channel must not be reported as stuck. The driver discards a stuck channel's
+    /// events, which may include the server's reason for rejecting the node.
     #[test]
     fn full_channel_is_stuck_but_closed_channel_is_not() {
         let (outgoing, messages) = mpsc::channel(1);

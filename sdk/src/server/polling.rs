@@ -3,7 +3,7 @@
 //! The protocol is defined in [`meetpoint_proto::wire::polling`]. Each direction uses its own
 //! connection, which is reopened if a proxy closes it. A failed request is retried a few times,
 //! which is safe because messages have sequence numbers. If the retries also fail, the channel is
-//! considered broken and the agent rejoins.
+//! considered broken and the node rejoins the cluster.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! HTTP long polling sessions that the logs add-on and the relay use on networks that block
+//! HTTP long polling sessions, used by the logs add-on and the relay on networks that block
 //! WebSockets.
 //!
 //! A failed request closes the session.

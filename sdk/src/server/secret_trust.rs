@@ -7,9 +7,9 @@
 //! fingerprint or is signed by a CA that the system trusts.
 //!
 //! Once a server has proven that it knows the secret, its certificate remains trusted for as long
-//! as the node runs. This is needed for TURN over TLS, which has no way to exchange proofs. It also
-//! lets the node reconnect after the secret has been rotated. A server that presents a different
-//! certificate has to repeat the proof.
+//! as the node runs. TURN over TLS depends on this, because it has no way to exchange proofs.
+//! Remembering the certificate also lets the node reconnect after the secret has been rotated. A
+//! server that presents a different certificate has to repeat the proof.
 
 use meetpoint_io::http::HeaderMap;
 use meetpoint_proto::id::Fingerprint;

@@ -1,4 +1,4 @@
-//! Requests to a server's REST API that are signed with the node's key.
+//! REST API requests signed with the node's key.
 
 use data_encoding::BASE64URL_NOPAD;
 use meetpoint_proto::directory::Signed;

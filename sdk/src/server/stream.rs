@@ -1,8 +1,8 @@
 //! Opens TCP connections to a server, with or without TLS.
 //!
 //! The server accepts TLS and plain HTTP on the same port. If the node knows the server's
-//! certificate fingerprint, it always uses TLS, even for an `http://` URL. Connections without TLS
-//! are restricted to the local machine unless the user explicitly allows plain HTTP.
+//! certificate fingerprint, it always uses TLS, even for an `http://` URL. By default, plain HTTP
+//! is limited to servers on the local machine. The user can explicitly allow it for remote servers.
 //!
 //! An attempt times out after 10 seconds, and errors include a suggested fix. Retrying is left to
 //! the caller.

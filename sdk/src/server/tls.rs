@@ -3,8 +3,8 @@
 //! A certificate is accepted if either of these conditions holds:
 //!
 //! * Its public key matches the fingerprint from the join token. The rest of the certificate is
-//!   then ignored, so the server can be reached under any host name. It can also renew a
-//!   self-signed certificate, provided that the key stays the same.
+//!   then ignored, so the server can be reached under any host name. The server can also renew a
+//!   self-signed certificate, as long as it keeps the same key.
 //! * It is valid for the host name and signed by a CA that the system trusts, as with any web
 //!   server. This applies even if the node has a fingerprint, so an operator can switch to a
 //!   publicly trusted certificate without issuing new tokens to every node.

@@ -16,7 +16,7 @@ use super::websocket::{self, Control};
 /// How long to wait for the response to an upgrade request before trying polling in parallel. Some
 /// proxies buffer a response until it is complete, which never happens with a WebSocket.
 const UPGRADE_DELAY: Duration = Duration::from_secs(3);
-/// The additional time that the WebSocket gets to open after polling has succeeded.
+/// Extra time allowed for the WebSocket to open once polling has succeeded.
 const UPGRADE_GRACE_PERIOD: Duration = Duration::from_millis(200);
 
 /// An open control channel.
@@ -54,8 +54,8 @@ pub(crate) fn open(
             upgraded = &mut upgrade => upgraded,
             (Ok(Some(polling)), polling_time) = delayed_polling => {
                 // The first upgrade may be stuck on a server that has since failed, so race it
-                // against a new one. The new upgrade should take about as long as the polling
-                // channel took to open.
+                // against a second attempt. The second attempt should take about as long as the
+                // polling channel took to open.
                 let either = select_ok([upgrade, Box::pin(websocket::open(options))]);
                 let upgraded = timeout(polling_time.min(UPGRADE_DELAY) + UPGRADE_GRACE_PERIOD, either).await;
                 let upgraded = upgraded.ok().and_then(Result::ok).map(|(control, _)| control);

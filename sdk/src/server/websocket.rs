@@ -2,8 +2,8 @@
 //!
 //! Once the WebSocket is open, [`crate::server::control`] exchanges messages over it.
 //!
-//! If the node relies only on the cluster secret to authenticate the server, both sides prove that
-//! they know the secret during the upgrade. The proofs are sent in the request and response
+//! If the cluster secret is the node's only way to authenticate the server, both sides use the
+//! upgrade handshake to prove that they know it. The proofs are sent in the request and response
 //! headers.
 
 use std::net::SocketAddr;
@@ -41,7 +41,7 @@ pub(crate) struct Control {
     pub(crate) remote: SocketAddr,
     /// Whether the connection uses TLS.
     pub(crate) secure: bool,
-    /// The URLs of the cluster's seeds, if the server listed them along with its proof of the
+    /// The URLs of the cluster's seeds. The server may send these when it proves that it knows the
     /// cluster secret.
     pub(crate) seeds: Vec<String>,
     /// Whether the server is running without a leader.
@@ -81,7 +81,7 @@ pub(crate) fn upgrade_with_deadline(
     })
 }
 
-/// Returns the WebSocket configuration, which limits the sizes of messages and buffers.
+/// Returns the WebSocket configuration, which limits message and buffer sizes.
 pub(super) fn config() -> WebSocketConfig {
     WebSocketConfig::default()
         .max_message_size(Some(MAX_MESSAGE_LEN))
@@ -99,8 +99,8 @@ pub(super) fn request(server: &ServerUrl) -> tungstenite::Result<tungstenite::ha
     format!("ws://{}{CONTROL_PATH}", server.authority()).into_client_request()
 }
 
-/// Performs the WebSocket handshake, and exchanges proofs of the cluster secret if the server has
-/// not been authenticated yet.
+/// Performs the WebSocket handshake. If the server has not been authenticated yet, both sides also
+/// prove that they know the cluster secret.
 async fn upgrade(options: &OpenOptions, link: Link) -> Result<Control, OpenError> {
     let Link { stream, local, remote, secure, unproven } = link;
     let server = &options.server;

@@ -4,7 +4,7 @@
 //! call and wakes the receiver. To reduce this overhead, QUIC's tasks run on [`BatchingRuntime`].
 //! If a task has more to send, this runtime polls it a few more times in a row before flushing the
 //! batch. The kernel or the network card then splits the batch into datagrams. Batching never waits
-//! for a timer or another task, and only combines datagrams that QUIC's pacer released together.
+//! for a timer or another task. It only combines datagrams that QUIC's pacer released together.
 //!
 //! A batch appears on the wire as a burst, which can overflow the short queues of slow links.
 //! Batching is therefore enabled only for tasks that send at least one full batch per millisecond.

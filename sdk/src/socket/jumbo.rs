@@ -1,13 +1,11 @@
-//! Decides whether a path can carry large packets.
+//! Detects *jumbo paths*, which can carry large packets.
 //!
-//! Such a *jumbo path* either stays within this machine or crosses a private network with jumbo
-//! frames. Most of QUIC's processing cost is per packet, so large packets increase throughput by
-//! about 50%.
+//! A jumbo path either stays within this machine or crosses a private network with jumbo frames.
+//! Most of QUIC's processing cost is per packet, so large packets increase throughput by about 50%.
 //!
 //! All other paths use 1,200-byte packets, because raising the size to the 1,452 bytes that
-//! Ethernet allows makes no measurable difference. A connection rarely has to move off a jumbo
-//! path, since the machines that change paths most often are laptops, which do not use jumbo
-//! frames.
+//! Ethernet allows makes no measurable difference. Connections rarely have to move off a jumbo
+//! path. Most path changes happen on laptops, and laptops do not use jumbo frames.
 
 use std::net::SocketAddr;
 

@@ -2,8 +2,8 @@
 //!
 //! QUIC only resends this packet in response to a packet from the peer. If the closing packet is
 //! lost and the peer is just waiting for data, the peer would not notice the close for minutes. To
-//! prevent this, the module resends the last packet that the connection's task sent, which is the
-//! closing packet. QUIC allows it to be retransmitted unchanged (RFC 9000, section 10.2.1).
+//! prevent this, this module resends the last packet from the connection's task. That packet is the
+//! closing packet, which QUIC allows to be retransmitted unchanged (RFC 9000, section 10.2.1).
 
 use std::cell::RefCell;
 use std::net::SocketAddr;

@@ -44,7 +44,7 @@ use super::last_packet;
 use super::paths::{PathTable, Route, Sources, SyntheticAddr};
 use super::pieces::Pieces;
 use super::punch_sockets::{PunchSockets, ReceivedDatagram};
-use super::relay::{self, Relayed, Streams};
+use super::relay::{self, ReceiveQueue, StreamQueues};
 use crate::network::egress::Egress;
 
 mod early;
@@ -86,11 +86,11 @@ pub(crate) struct Mux {
     egress: Arc<Egress>,
     counters: Counters,
     /// Packets that did not fit into the buffer in which they arrived: from a relay, or in pieces.
-    relayed: Relayed,
+    relayed: ReceiveQueue,
     early: EarlyPackets,
     pieces: Pieces,
     /// The streams to a relay.
-    streams: Streams,
+    streams: StreamQueues,
     forwarding: Forwarding,
     /// This node's own synthetic address. QUIC sends to IPv6 addresses only if its socket has one.
     local: SyntheticAddr,
@@ -131,10 +131,10 @@ impl Mux {
             stun: sender,
             egress,
             counters: Counters::default(),
-            relayed: Relayed::default(),
+            relayed: ReceiveQueue::default(),
             early: EarlyPackets::default(),
             pieces: Pieces::default(),
-            streams: Streams::default(),
+            streams: StreamQueues::default(),
             forwarding: Forwarding::default(),
             local: SyntheticAddr::of(local),
             v6_first: AtomicBool::new(false),
@@ -176,7 +176,7 @@ impl Mux {
     }
 
     /// The streams that relayed data goes by.
-    pub(crate) fn streams(&self) -> &Streams {
+    pub(crate) fn streams(&self) -> &StreamQueues {
         &self.streams
     }
 
@@ -188,7 +188,7 @@ impl Mux {
         let channel = Channel { socket: Base::Stream(stream), server, number };
         let sources = self.paths.sources();
         self.early.hold(&sources, Origin::Relayed(channel), data);
-        match sources.relayed(channel) {
+        match sources.peer_for_channel(channel) {
             Some(sender) => {
                 count(&self.counters.quic, 1);
                 self.relayed.push(sender, data);
@@ -387,7 +387,7 @@ impl Mux {
                 self.pass_stun(StunDatagram { socket: Base::Main, source, bytes: bytes.into(), received });
             };
             let on_forwarded = |sender, bytes: &[u8]| self.take_forwarded(&sources, sender, bytes, received);
-            let tally = demux::sort(buffer, meta, sources.verified(source), on_stun, on_forwarded);
+            let tally = demux::sort(buffer, meta, sources.peer_for_source(source), on_stun, on_forwarded);
             self.count_all(tally);
         }
     }
@@ -411,7 +411,7 @@ impl Mux {
         demux::sort_relayed(
             buffer,
             meta,
-            |number| sources.relayed(Channel { socket: Base::Main, server, number }),
+            |number| sources.peer_for_channel(Channel { socket: Base::Main, server, number }),
             |bytes| {
                 self.pass_stun(StunDatagram { socket: Base::Main, source, bytes: bytes.into(), received });
             },

@@ -1,18 +1,18 @@
 //! The path table, which maps each peer to its real address or relay channel.
 //!
 //! QUIC addresses each peer by a fixed **synthetic address**, which consists of the byte `fd`, the
-//! first 15 bytes of the peer's ID, and a constant port. The address is in the unique local range
-//! (RFC 4193) and never appears on the wire. It is the same on every node, which makes it easy to
-//! compare the logs of two nodes.
+//! first 15 bytes of the peer's ID, and a constant port. This is a unique local address (RFC 4193)
+//! that never appears on the wire. Every node derives the same address for a given peer, which
+//! makes it easy to correlate logs.
 //!
 //! For outgoing datagrams, the table translates the synthetic address to the real route. For
 //! incoming datagrams, it translates the real source back to the synthetic address. This lets a
 //! path change, even between relayed and direct, without QUIC noticing.
 //!
-//! A path must not be set until an authenticated connectivity check has succeeded on it. Synthetic
-//! addresses bypass QUIC's own path validation, so this table is the only safeguard against being
-//! tricked into flooding a third party. It is also the only thing that keeps datagrams from unknown
-//! senders away from QUIC.
+//! A path must pass an authenticated connectivity check before it is added to the table. Synthetic
+//! addresses bypass QUIC's own path validation, so nothing else stops an attacker from tricking the
+//! node into flooding a third party. The table is also the only thing that keeps datagrams from
+//! unknown senders from reaching QUIC.
 //!
 //! The table does not choose paths. The agent decides which path is best and when to switch.
 
@@ -36,11 +36,12 @@ use super::jumbo;
 /// node only connects to a few of its members.
 pub(crate) const MAX_PEERS: usize = 4096;
 
-/// Maximum number of validated candidate pairs per peer from which datagrams are accepted.
+/// Maximum number of validated candidate pairs to keep for each peer. Datagrams are accepted on any
+/// of them.
 ///
 /// Pairs other than the selected one stay valid, because datagrams may still be in flight on them
-/// and the peer may switch pairs at any time. If hole punching guesses ports, there can be one pair
-/// for each of the peer's sockets.
+/// and the peer may switch pairs at any time. When hole punching has to guess ports, there can be
+/// one pair for each of the peer's sockets.
 const REMOTES_PER_PEER: usize = 128;
 
 /// How datagrams are sent to a peer.
@@ -50,7 +51,7 @@ pub(crate) enum Route {
     Direct(SocketAddr),
     /// Through this channel on a relay.
     Relayed(Channel),
-    /// Via another peer, the carrier, which forwards them to `to`.
+    /// Via another peer, the carrier, which forwards the datagrams to the address in `to`.
     Forwarded { carrier: NodeId, to: SyntheticAddr },
 }
 
@@ -72,7 +73,7 @@ const MIN_DATA_PACKET_LEN: usize = 64;
 
 /// A peer's packet counts since it was added to the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Flow {
+pub(crate) struct PacketCounts {
     pub(crate) sent: u64,
     pub(crate) received: u64,
     /// Whether a packet longer than a keepalive has been sent since the driver started watching the
@@ -109,7 +110,7 @@ struct Table {
 /// Why a peer is offline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Departure {
-    /// The peer has shut down, and may come back.
+    /// The peer has shut down but may come back.
     Left,
     /// The peer was removed from the cluster.
     Removed,
@@ -131,7 +132,7 @@ struct Peer {
     sent: AtomicU64,
     /// The number of QUIC datagrams received from the peer.
     received: AtomicU64,
-    /// See [`Flow::has_data`].
+    /// See [`PacketCounts::has_data`].
     has_data: AtomicBool,
     /// Whether the driver is polling these counters.
     is_watched: AtomicBool,
@@ -168,48 +169,48 @@ impl PathTable {
     }
 
     /// Waits until `peer` has a path.
-    pub(crate) async fn routed(&self, peer: &NodeId) {
+    pub(crate) async fn wait_for_path(&self, peer: &NodeId) {
         self.wait_until(|| self.route_to(peer).is_some()).await;
     }
 
     /// Waits until `peer` has no path.
-    pub(crate) async fn unrouted(&self, peer: &NodeId) {
+    pub(crate) async fn wait_for_path_loss(&self, peer: &NodeId) {
         self.wait_until(|| self.route_to(peer).is_none()).await;
     }
 
     /// Waits until `peer` has had no path for `duration`.
-    pub(crate) async fn unrouted_for(&self, peer: &NodeId, duration: Duration) {
+    pub(crate) async fn wait_for_sustained_path_loss(&self, peer: &NodeId, duration: Duration) {
         self.wait_until_stable(duration, || self.route_to(peer).is_none()).await;
     }
 
-    /// Waits until `peer` has both departed and had no path for `duration`.
-    pub(crate) async fn left_for(&self, peer: &NodeId, duration: Duration) {
+    /// Waits until `peer` has been offline and without a path for `duration`.
+    pub(crate) async fn wait_for_sustained_departure(&self, peer: &NodeId, duration: Duration) {
         self.wait_until_stable(duration, || self.departure(peer).is_some() && self.route_to(peer).is_none())
             .await;
     }
 
     /// Waits until the server reports that `peer` has left.
-    pub(crate) async fn left(&self, peer: &NodeId) {
+    pub(crate) async fn wait_for_leave(&self, peer: &NodeId) {
         self.wait_until(|| self.departure(peer) == Some(Departure::Left)).await;
     }
 
     /// Waits until `peer` is back online.
-    pub(crate) async fn returned(&self, peer: &NodeId) {
+    pub(crate) async fn wait_for_rejoin(&self, peer: &NodeId) {
         self.wait_until(|| self.departure(peer).is_none()).await;
     }
 
     /// Waits until `peer` is removed from the cluster.
-    pub(crate) async fn removed(&self, peer: &NodeId) {
+    pub(crate) async fn wait_for_removal(&self, peer: &NodeId) {
         self.wait_until(|| self.departure(peer) == Some(Departure::Removed)).await;
     }
 
     /// Waits until `peer` restarts, which means that its process identifier differs from
     /// `previous`. If `previous` is `None`, the first identifier that the server reports is used.
     ///
-    /// A machine that loses power does not close its connections. It is indistinguishable from one
-    /// that is asleep, so connections to it keep waiting. Once the peer comes back as a new
+    /// A machine that loses power does not close its connections. To its peers, it looks the same
+    /// as a machine that is asleep, so they keep waiting for it. Once the peer comes back as a new
     /// process, there is no point in waiting any longer.
-    pub(crate) async fn restarted(&self, peer: &NodeId, mut previous: Option<u32>) {
+    pub(crate) async fn wait_for_restart(&self, peer: &NodeId, mut previous: Option<u32>) {
         self.wait_until(|| {
             let current = self.process(peer);
             let is_restart = previous.is_some() && current.is_some() && current != previous;
@@ -249,12 +250,12 @@ impl PathTable {
     }
 
     /// Waits until the route to `peer` differs from `from`, and returns the new route.
-    pub(crate) async fn moved(&self, peer: &NodeId, from: Option<Route>) -> Option<Route> {
+    pub(crate) async fn wait_for_route_change(&self, peer: &NodeId, from: Option<Route>) -> Option<Route> {
         self.wait_until(|| self.route_to(peer) != from).await;
         self.route_to(peer)
     }
 
-    /// Waits until `condition` holds, checking it again whenever the table changes.
+    /// Waits until `condition` holds, reevaluating it whenever the table changes.
     async fn wait_until(&self, mut condition: impl FnMut() -> bool) {
         loop {
             // Subscribe before checking, so that a change in between is not missed.
@@ -271,7 +272,7 @@ impl PathTable {
         self.table.write().set_channel(normalize(pair), channel);
     }
 
-    /// Accepts data from `peer` on `pair` as well, without sending anything on it.
+    /// Adds `pair` as a receive-only pair for `peer`.
     ///
     /// This only takes effect once the peer has a route. If a packet were accepted earlier, QUIC's
     /// response would have nowhere to go and would not be retransmitted for a full second. Dropping
@@ -281,10 +282,10 @@ impl PathTable {
         Ok(())
     }
 
-    /// Removes a peer's path, so that nothing is sent to it or accepted from it.
+    /// Removes a peer's path, which stops all traffic to and from that peer.
     ///
-    /// Its validated pairs are kept and are accepted again once it has a new path. The peer may
-    /// still consider the old path valid and respond on it.
+    /// The validated pairs are kept and become usable again once there is a new path, because the
+    /// peer may still consider the old path valid and respond on it.
     pub(crate) fn remove(&self, peer: &NodeId) {
         self.table.write().remove(peer);
         self.changed.notify_waiters();
@@ -343,29 +344,33 @@ impl PathTable {
         Some((peer.route?, peer.is_jumbo))
     }
 
-    /// Waits until data is sent to an unwatched peer. That peer is watched from then on.
-    pub(crate) async fn woken(&self) {
+    /// Waits until data is sent to a peer that the driver is not watching. Sending the data marks
+    /// the peer as watched.
+    pub(crate) async fn wait_for_activity(&self) {
         self.activity.notified().await;
     }
 
     /// Returns the packet counts of all watched peers.
-    pub(crate) fn flows(&self) -> BTreeMap<NodeId, Flow> {
+    pub(crate) fn packet_counts(&self) -> BTreeMap<NodeId, PacketCounts> {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let table = self.table.read();
         let watched = table.peers.values().filter(|peer| peer.is_watched.load(Ordering::Relaxed));
 
         // Collecting into a `BTreeMap` would pull sorting code into the binary.
-        let mut flows = BTreeMap::new();
+        let mut counts = BTreeMap::new();
         for peer in watched {
             let has_data = peer.has_data.load(Ordering::Relaxed);
-            flows.insert(peer.id, Flow { sent: read(&peer.sent), received: read(&peer.received), has_data });
+            counts.insert(
+                peer.id,
+                PacketCounts { sent: read(&peer.sent), received: read(&peer.received), has_data },
+            );
         }
 
-        flows
+        counts
     }
 
     /// Records that a connection to `peer` is experiencing heavy packet loss.
-    pub(crate) fn note_lossy(&self, peer: NodeId) {
+    pub(crate) fn mark_lossy(&self, peer: NodeId) {
         self.lossy.lock().insert(peer);
     }
 
@@ -374,7 +379,7 @@ impl PathTable {
         std::mem::take(&mut self.lossy.lock())
     }
 
-    /// Excludes a peer from [`Self::flows`] until data is sent to it again.
+    /// Excludes a peer from [`Self::packet_counts`] until data is sent to it again.
     pub(crate) fn unwatch(&self, peer: &NodeId) {
         if let Some(peer) = self.table.read().peers.get(&SyntheticAddr::of(peer)) {
             peer.has_data.store(false, Ordering::Relaxed);
@@ -393,22 +398,22 @@ pub(crate) struct Sources<'a>(RwLockReadGuard<'a, Table>);
 
 impl Sources<'_> {
     /// Returns the peer that was validated at `source` on the main socket.
-    pub(crate) fn verified(&self, source: SocketAddr) -> Option<SyntheticAddr> {
+    pub(crate) fn peer_for_source(&self, source: SocketAddr) -> Option<SyntheticAddr> {
         self.peer_for_pair(normalize(CandidatePair::main(source)))
     }
 
     /// Returns the peer that was validated on a relay channel.
-    pub(crate) fn relayed(&self, channel: Channel) -> Option<SyntheticAddr> {
+    pub(crate) fn peer_for_channel(&self, channel: Channel) -> Option<SyntheticAddr> {
         self.peer_for_pair(*self.0.pairs.get(&channel)?)
     }
 
     /// Returns the peer with the synthetic address `from`, if it was validated via `carrier`.
-    pub(crate) fn forwarded(&self, carrier: NodeId, from: SyntheticAddr) -> Option<SyntheticAddr> {
+    pub(crate) fn peer_via_carrier(&self, carrier: NodeId, from: SyntheticAddr) -> Option<SyntheticAddr> {
         self.peer_for_pair(CandidatePair { base: Base::Carrier(carrier), remote: from.socket_addr() })
     }
 
     /// Returns the ID and the real address of the peer at `addr`, if its path is direct.
-    pub(crate) fn direct(&self, addr: SyntheticAddr) -> Option<(NodeId, SocketAddr)> {
+    pub(crate) fn direct_addr(&self, addr: SyntheticAddr) -> Option<(NodeId, SocketAddr)> {
         let peer = self.0.peers.get(&addr)?;
         match peer.route? {
             Route::Direct(remote) => Some((peer.id, remote)),
@@ -504,7 +509,7 @@ impl Table {
         Ok(peer)
     }
 
-    /// Takes `pair` away from the peer at `addr`, and clears the peer's route if it used that pair.
+    /// Removes `pair` from the peer at `addr` and clears any route that used the pair.
     fn withdraw(&mut self, addr: SyntheticAddr, pair: CandidatePair) {
         let route = self.route_for(pair);
         if let Some(peer) = self.peers.get_mut(&addr) {

@@ -1,7 +1,7 @@
-//! The additional UDP sockets that are used to punch through a symmetric NAT.
+//! Additional UDP sockets for hole punching through a symmetric NAT.
 //!
-//! The node opens many sockets while it is guessing ports. Afterward, it keeps only those on which
-//! a connectivity check has succeeded.
+//! The node opens many sockets while it is guessing ports. Afterward, it keeps only the ones that
+//! passed a connectivity check.
 //!
 //! Each socket is read by its own task, one datagram at a time. These sockets also carry QUIC
 //! traffic, using the peer's usual synthetic address, so a path can move between them and the main
@@ -80,7 +80,8 @@ impl PunchSockets {
             let socket = match fresh_socket(ipv6 || self.egress.nat64.is_active()) {
                 Ok(socket) => Arc::new(socket),
                 Err(error) => {
-                    tracing::debug!(%error, opened, count, "failed to open more hole punching sockets");
+                    tracing::debug!(%error, opened, count, "failed to open additional sockets for \
+                        hole punching");
                     return opened;
                 }
             };

@@ -1,9 +1,9 @@
 //! Framing and queues for QUIC packets that travel through a TURN relay.
 //!
-//! Outgoing packets are wrapped in ChannelData messages. If the relay is reached over a stream,
-//! they are then queued in [`Streams`]. Incoming packets are normally handed to QUIC directly from
-//! the socket's receive buffer. When that is not possible, for example because they arrived on a
-//! stream, they are queued in [`Relayed`].
+//! Outgoing packets are wrapped in ChannelData messages. If the node reaches the relay over a
+//! stream, the messages are then queued in [`StreamQueues`]. Incoming packets are normally handed
+//! to QUIC directly from the socket's receive buffer. Packets that cannot be delivered directly,
+//! such as those that arrive on a stream, wait in [`ReceiveQueue`].
 //!
 //! [`crate::socket::paths`] maps channels to peers. The agent decides whether a peer is relayed and
 //! sends all requests to the relay.
@@ -63,7 +63,7 @@ pub(crate) fn frame(number: u16, packet: &[u8]) -> Box<[u8]> {
 
 /// A bounded queue of relayed packets that QUIC has not read yet.
 #[derive(Debug, Default)]
-pub(crate) struct Relayed(Mutex<Queue>);
+pub(crate) struct ReceiveQueue(Mutex<Queue>);
 
 #[derive(Debug, Default)]
 struct Queue {
@@ -71,7 +71,7 @@ struct Queue {
     waker: Option<Waker>,
 }
 
-impl Relayed {
+impl ReceiveQueue {
     /// Queues a packet and wakes the reader. Drops the oldest packet if the queue is full.
     pub(crate) fn push(&self, sender: SyntheticAddr, packet: &[u8]) {
         let mut queue = self.0.lock();
@@ -117,9 +117,9 @@ impl Relayed {
 
 /// The send queues of all open relay streams. Dropping a queue's sender closes its stream.
 #[derive(Debug, Default)]
-pub(crate) struct Streams(Mutex<HashMap<StreamId, mpsc::Sender<Box<[u8]>>>>);
+pub(crate) struct StreamQueues(Mutex<HashMap<StreamId, mpsc::Sender<Box<[u8]>>>>);
 
-impl Streams {
+impl StreamQueues {
     /// Registers a stream and returns the receiver for the frames to write to it.
     pub(crate) fn open(&self, stream: StreamId) -> mpsc::Receiver<Box<[u8]>> {
         let (sender, frames) = mpsc::channel(MAX_QUEUED_FRAMES);
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn queue_of_relayed_packets_is_bounded() {
-        let relayed = Relayed::default();
+        let relayed = ReceiveQueue::default();
         let sender = SyntheticAddr::of(&meetpoint_proto::NodeId::from_bytes([1; 32]));
         for n in 0..2 * MAX_QUEUED_PACKETS {
             relayed.push(sender, &n.to_be_bytes());

@@ -1,9 +1,9 @@
 //! Server discovery using the HTTP APIs of Consul and etcd.
 //!
-//! These sources can also register a seed (a server's address) for other nodes to find. The entry
-//! expires within a minute after the registering node stops and is recreated if Consul or etcd
-//! loses it. Nodes fetch the full list every 15 seconds, so servers that have been removed are not
-//! tried again.
+//! These sources can also register a seed (a server's address) for other nodes to find. While the
+//! registering node is running, it recreates the entry if Consul or etcd loses it. Once the node
+//! stops, the entry expires within a minute. Nodes fetch the full list every 15 seconds, so servers
+//! that have been removed are not tried again.
 
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;

@@ -1,11 +1,11 @@
 //! Server discovery using DNS SRV records (RFC 2782).
 //!
 //! The records are looked up periodically for as long as the node runs, because the servers that
-//! were listed at startup may be gone by the time the node needs them. A server that is no longer
-//! listed is withdrawn, which means that the node does not connect to it again.
+//! were listed at startup may be gone by the time the node needs them. Once a server is no longer
+//! listed, the node makes no new connections to it.
 //!
-//! If a lookup fails or returns no records, the node keeps the servers it already knows, so broken
-//! or filtered DNS cannot leave it without any. A domain can explicitly declare that it has no
+//! If a lookup fails or returns no records, the node keeps its current list of servers, which
+//! protects it against broken or filtered DNS. A domain can explicitly declare that it has no
 //! servers by publishing a record with the target `.`.
 //!
 //! DNS responses are not authenticated. A discovered server must therefore present a certificate

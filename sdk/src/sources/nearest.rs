@@ -1,4 +1,4 @@
-//! Ranks nearby servers ahead of distant ones, based on how long a TCP connection takes to open.
+//! Ranks nearby servers ahead of distant ones, based on TCP connect time.
 //!
 //! Servers are only compared if they have the same priority and weight. If the operator has
 //! assigned different weights, nodes are distributed by weight instead of by distance.

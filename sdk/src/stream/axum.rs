@@ -36,7 +36,7 @@ impl axum::serve::Listener for Listener {
         match Listener::accept(self).await {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "listener closed; HTTP server no longer accepts connections");
+                tracing::warn!(%error, "listener closed; HTTP server is no longer accepting connections");
                 pending().await
             }
         }

@@ -65,7 +65,7 @@ type Waiting<T> = Pin<Box<dyn Future<Output = T> + Send + Sync>>;
 /// [`Listener::accept`]: crate::Listener::accept
 /// [`TcpStream`]: tokio::net::TcpStream
 pub struct Stream {
-    /// Holds an error if the connection closed before it was accepted.
+    /// The sending half, or an error if the connection closed before it was accepted.
     send: Result<SendStream, ConnectionError>,
     written: u64,
     shutdown: Option<Waiting<Result<Option<VarInt>, StoppedError>>>,

@@ -25,10 +25,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[non_exhaustive]
 pub enum AddError {
     /// The members share no secret, so a new member has to join in the same way as this one.
-    #[error("this member did not join with a cluster secret; start the new member the same way as this one")]
+    #[error(
+        "this member has no cluster secret to share; configure the new member to join the same \
+         way this one did"
+    )]
     NoSecret,
     /// No member is a seed.
-    #[error("the cluster has no seed member; give the new member the server's address instead")]
+    #[error("the cluster has no seed member; configure the new member with the server's address instead")]
     NoSeed,
 }
 
@@ -38,7 +41,8 @@ pub enum AddError {
 pub enum RemoveError {
     /// The member was not asked, or its program does not wait for that.
     #[error(
-        "failed to ask the member to leave: {0}; check that its application awaits Cluster::ending_requested"
+        "failed to ask the member to leave: {0}; make sure the application on that member awaits \
+         Cluster::ending_requested"
     )]
     Refused(RequestError),
     /// The member is still there.

@@ -70,7 +70,8 @@ pub enum RestartError {
     Unhealthy(Problem),
     /// A member does not restart.
     #[error(
-        "failed to restart {member}: {error}; check that its application awaits Cluster::ending_requested"
+        "failed to restart {member}: {error}; make sure the application on that member awaits \
+         Cluster::ending_requested"
     )]
     Refused {
         /// The member's name.
@@ -81,7 +82,7 @@ pub enum RestartError {
     /// A member has not come back.
     #[error(
         "{member} did not recover within {after:?} of the restart request (state: {state}); check \
-         its log and make sure its supervisor is configured to restart it"
+         the member's logs and make sure a process supervisor is configured to restart it"
     )]
     NotBack {
         /// The member's name.

@@ -79,7 +79,9 @@ async fn taken(
     Extension(messages): Extension<Messages>,
     Query(Taken { message }): Query<Taken>,
 ) -> Result<(), (StatusCode, &'static str)> {
-    messages.taken(message).ok_or((StatusCode::NOT_FOUND, "no such message is awaiting acknowledgment\n"))
+    messages
+        .taken(message)
+        .ok_or((StatusCode::NOT_FOUND, "message not found, or no longer awaiting acknowledgment\n"))
 }
 
 #[derive(Deserialize)]
@@ -93,7 +95,9 @@ async fn answer(
     payload: Bytes,
 ) -> Result<(), (StatusCode, &'static str)> {
     let received = messages.take_request(request);
-    received.ok_or((StatusCode::NOT_FOUND, "no such request is awaiting a response\n"))?.answer(payload);
+    received
+        .ok_or((StatusCode::NOT_FOUND, "request not found, or no longer awaiting a response\n"))?
+        .answer(payload);
     Ok(())
 }
 

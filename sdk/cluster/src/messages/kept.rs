@@ -106,7 +106,7 @@ impl Messenger {
             tracing::warn!(
                 from = from_name,
                 name,
-                "dropped stored message: sender is not allowed to send messages with this name"
+                "dropped stored message: sender is not allowed to use this message name"
             );
             removal.send();
             return true;

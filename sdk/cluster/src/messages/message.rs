@@ -257,12 +257,15 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NoReceiver => "no receiver is registered for this message name",
-            Self::Unsupported => "it runs an older build that does not support this kind of message",
+            Self::Unsupported => {
+                "the receiver is running an older build that does not support \
+                                  this message type"
+            }
             Self::NotAllowed => {
                 "the sender is not allowed to use this message name (denied by the receiving \
                  application or the access rules)"
             }
-            Self::Leaving => "it is leaving the cluster",
+            Self::Leaving => "the receiver is leaving the cluster",
         })
     }
 }
@@ -313,8 +316,8 @@ pub enum SendError {
     /// The message was sent, and the member was lost before it said whether its program has taken it. For a kept message:
     /// the servers were lost before they said whether they have stored it.
     #[error(
-        "delivery is unconfirmed: the message was sent, but the receiver became unreachable before \
-         acknowledging it"
+        "delivery could not be confirmed: the message was sent, but the receiver became \
+         unreachable before acknowledging it"
     )]
     Unknown,
     /// The receiver did not take it.

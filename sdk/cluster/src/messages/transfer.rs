@@ -70,7 +70,8 @@ impl AsyncRead for IncomingStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<std::io::Result<()>> {
         if !self.shared.connection.peer_may(MESSAGES) {
-            let reason = "the access rules no longer grant the sender the cluster:messages permission";
+            let reason = "the access rules changed, and the sender no longer has the \
+                          cluster:messages permission";
             return Poll::Ready(Err(std::io::Error::new(std::io::ErrorKind::PermissionDenied, reason)));
         }
         AsyncRead::poll_read(Pin::new(&mut self.recv), cx, buffer)

@@ -70,7 +70,7 @@ pub enum CallError {
     #[error("no member offers the service {0}")]
     NoMember(String),
     /// All members that were tried are overloaded.
-    #[error("all members that offer the service {0} are overloaded")]
+    #[error("all members offering the service {0} are overloaded")]
     Overloaded(String),
     /// The last member that was asked has not answered. Unless the call is [repeatable](Call::repeatable), it may have been handled.
     #[error(transparent)]

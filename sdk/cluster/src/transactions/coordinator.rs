@@ -41,7 +41,8 @@ pub(crate) struct Part {
 pub enum TransactionError {
     /// A participant occurs twice. Nothing was done.
     #[error(
-        "participant {participant} on {member} appears twice in the transaction; combine its parts into one"
+        "participant {participant} on {member} appears twice in the transaction; combine its two \
+         parts into a single part"
     )]
     Twice {
         /// The member.

@@ -132,7 +132,7 @@ pub enum FetchError {
     )]
     Checksum(String),
     /// None of its holders has sent it.
-    #[error("failed to fetch the block from any node that has it: {}", .0.join("; "))]
+    #[error("every node that has the block failed to serve it: {}", .0.join("; "))]
     Failed(
         /// Each holder's name and what went wrong there.
         Vec<String>,

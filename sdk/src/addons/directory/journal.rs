@@ -79,8 +79,8 @@ impl Journal {
             && self.is_whole
         {
             let path = self.path.display();
-            tracing::error!(%path, %error, "failed to write directory journal, so updates will not survive a \
-                                            restart; free up disk space");
+            tracing::error!(%path, %error, "failed to write directory journal; pending updates \
+                will be lost on restart (check free disk space)");
         }
         self.is_whole = outcome.is_ok();
     }

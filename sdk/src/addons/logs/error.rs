@@ -20,7 +20,7 @@ pub enum LogError {
     #[error("the server does not support logs or stored messages; upgrade the server")]
     Unsupported,
     /// Retention has removed entries before this reader got to them. It goes on with the next entry that is left.
-    #[error("entries {first} to {last} were removed before they were read")]
+    #[error("entries {first} to {last} were removed before they could be read")]
     Missed {
         /// The first missing number.
         first: u64,

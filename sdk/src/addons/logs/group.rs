@@ -89,7 +89,7 @@ impl Group {
 
 /// An [`Entry`] that this reader has to work on. Dropping it counts as a failure.
 #[derive(Debug)]
-#[must_use = "a job is redelivered unless it is acknowledged"]
+#[must_use = "unacknowledged jobs are redelivered"]
 pub struct Job {
     entry: Entry,
     failures: u32,

@@ -16,7 +16,7 @@ pub(super) struct Roster {
     pub(super) members: BTreeMap<NodeId, RoomMember>,
     pub(super) is_entered: bool,
     pub(super) error: Option<RoomError>,
-    /// The members as the reader knows them, based on the events that it has consumed.
+    /// The reader's view of the members, based on the events it has consumed so far.
     read: BTreeMap<NodeId, RoomMember>,
     events: VecDeque<RoomEvent>,
 }

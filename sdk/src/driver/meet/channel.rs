@@ -1,8 +1,9 @@
-//! The message channel between a node and a peer that introduces it to other nodes.
+//! The message channel between a node and an *introducer*, a peer that helps nodes find each other
+//! while the server is offline.
 //!
 //! The channel carries [`meetpoint_proto::meet`] messages on a single stream. The agent handles
-//! them at the node's end, and [`crate::driver::meet::introducer`] handles them at the introducing
-//! peer's end.
+//! them at the node's end, and [`crate::driver::meet::introducer`] handles them at the introducer's
+//! end.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Lets a publicly reachable node introduce its peers to each other while no server is reachable.
+//! Lets a publicly reachable node introduce its peers to each other when the servers are
+//! unavailable.
 //!
 //! A peer that uses this service is called a guest. This module owns the connections to the guests,
 //! while the protocol logic lives in [`Introducer`].

@@ -55,16 +55,17 @@ impl Builder {
     /// Authenticates the node with a *pass*, which is a JWT that your application's backend signs
     /// for this node's key.
     ///
-    /// The `fetch` callback receives the node's ID and returns a new pass. The node clones and
-    /// calls it at startup, before the current pass expires, and when entering a
-    /// [room](crate::Node::room) that the current pass does not allow. If a call fails or takes
-    /// longer than 20 seconds, the error is logged and the call is retried with
-    /// [backoff](Builder::backoff). The [start timeout](Builder::start_timeout) applies separately
-    /// to fetching the first pass and to joining the cluster.
+    /// The `fetch` callback receives the node's ID and returns a new pass. The node calls it at
+    /// startup, whenever the current pass is about to expire, and when it enters a
+    /// [room](crate::Node::room) that the current pass does not cover. The callback is cloned for
+    /// each call. If a call fails or takes longer than 20 seconds, the error is logged and the call
+    /// is retried with [backoff](Builder::backoff). The [start timeout](Builder::start_timeout)
+    /// applies separately to fetching the first pass and to joining the cluster.
     ///
-    /// The pass determines the node's name. Its audience, `meetpoint:CLUSTER`, determines the
-    /// cluster unless you set [`Builder::cluster`]. If the server's certificate is not signed by a
-    /// public certificate authority, you also need to set [`Builder::fingerprint`].
+    /// The pass determines the node's name. The cluster name comes from the JWT's audience
+    /// (`meetpoint:CLUSTER`), which you can override with [`Builder::cluster`]. If the server's
+    /// certificate is not signed by a public certificate authority, you also need to set
+    /// [`Builder::fingerprint`].
     ///
     /// # Examples
     ///

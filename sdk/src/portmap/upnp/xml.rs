@@ -1,9 +1,8 @@
 //! A lenient reader for the XML that routers produce.
 //!
-//! Namespace prefixes and attributes are ignored, because they vary between routers. Malformed
-//! input, such as an unescaped ampersand in a URL, a mismatched closing tag or a truncated
-//! document, does not prevent the rest from being read. Documents are limited to 64 KiB
-//! ([`crate::network::http`]).
+//! Namespace prefixes and attributes are ignored, because they vary between routers. The reader
+//! tolerates malformed input, such as an unescaped ampersand in a URL, a mismatched closing tag or
+//! a truncated document. Documents are limited to 64 KiB ([`crate::network::http`]).
 
 use quick_xml::Reader;
 use quick_xml::escape::resolve_predefined_entity;

@@ -3,8 +3,9 @@
 //! The first packet after an outage often acknowledges packets that were sent before the outage
 //! began. quinn then counts the entire outage as one round trip and offers no way to reset its
 //! estimate. Because quinn paces at one window per estimated round trip, the connection would be
-//! very slow until dozens of new samples had corrected the estimate. Until then, this module
-//! restores the sending rate by inflating the congestion window by the same factor as the estimate.
+//! very slow until dozens of new samples had corrected the estimate. While the estimate recovers,
+//! this module restores the sending rate by inflating the congestion window by the same factor as
+//! the estimate.
 
 use std::time::Duration;
 

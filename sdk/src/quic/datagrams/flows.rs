@@ -1,5 +1,5 @@
-//! Dispatches a connection's incoming datagrams to either the application's queue or the queue for
-//! their WebRTC flow.
+//! Dispatches each incoming datagram to either the application's queue or the queue of the WebRTC
+//! flow it belongs to.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};

@@ -1,4 +1,4 @@
-//! A queue for outgoing datagrams that drops them once they have waited too long.
+//! A send queue that drops datagrams once they exceed a maximum age.
 //!
 //! The send queue in quinn is limited only by size, and datagrams cannot be removed from it.
 //! Datagrams wait here instead and are handed to quinn one small batch at a time.

@@ -35,19 +35,20 @@ impl std::fmt::Display for OpenStage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Resolve => {
-                "the DNS lookup did not finish; check the host name and this machine's DNS settings"
+                "the DNS lookup did not complete; check the host name and this machine's DNS settings"
             }
             Self::Connect => {
-                "the TCP connection was not established; check the address, port and firewall, and set \
-                 HTTPS_PROXY if this network requires a proxy"
+                "could not establish a TCP connection; check the address, port and firewall, and \
+                 set HTTPS_PROXY if this network requires a proxy"
             }
             Self::Tls => {
-                "the server accepted the connection, but the TLS handshake did not finish; check the port \
-                 and, if this is a seed, check that its home server is running"
+                "the server accepted the connection, but the TLS handshake did not complete; check \
+                 the port. If you are connecting through a seed, make sure the cluster's home \
+                 server is running"
             }
             Self::Upgrade => {
-                "the server accepted the connection, but the WebSocket upgrade did not finish; check the \
-                 port and any proxy in between"
+                "the server accepted the connection, but the WebSocket upgrade did not complete; \
+                 check the port and any proxy in front of the server"
             }
         })
     }
@@ -80,8 +81,8 @@ pub enum OpenError {
     },
     /// The connection would have used plain HTTP to another machine, which was not allowed.
     #[error(
-        "refusing plain HTTP to {remote} because it is not on this machine; use an https URL or a join token \
-         that includes the server's fingerprint, or explicitly allow plain HTTP"
+        "refusing plain HTTP to {remote} because it is a remote host; use an https:// URL, use a \
+         join token that includes the server's fingerprint, or explicitly allow plain HTTP"
     )]
     PlainRefused {
         /// The server address that is not on this machine.
@@ -130,8 +131,9 @@ pub enum OpenError {
     /// The server is a seed that cannot forward the connection, because it is not connected to its
     /// home server.
     #[error(
-        "the seed {server} is running but is not connected to its home server, which is offline or cannot \
-         reach the seed; run `meetpoint seeds list` on the home server"
+        "the seed {server} is running but is not connected to its home server. The home server is \
+         either offline or unable to reach the seed; run `meetpoint seeds list` on the home \
+         server"
     )]
     HomeOffline {
         /// The URL of the seed.
@@ -173,9 +175,10 @@ pub enum OpenError {
     /// The node authenticates servers using the cluster secret, and the server's secret does not
     /// match the node's.
     #[error(
-        "cluster secret mismatch: {server} could not prove that it knows this node's secret. Check that both \
-         sides use the same secret and the same cluster name (case-sensitive). If they do, a TLS-terminating \
-         proxy or an attacker is intercepting the connection. No credentials were disclosed"
+        "cluster secret mismatch: {server} could not prove that it knows the cluster secret. Check \
+         that the node and the server use the same secret and cluster name (case-sensitive). If \
+         both match, a TLS-terminating proxy or an attacker is intercepting the connection. No \
+         credentials were disclosed"
     )]
     SecretDiffers {
         /// The URL of the server.
@@ -186,10 +189,10 @@ pub enum OpenError {
     ///
     /// The server may be running an older Meetpoint version, or may not be the intended server.
     #[error(
-        "{server} did not prove that it knows the cluster secret, and its certificate is not trusted. If it \
-         runs an older Meetpoint version, upgrade it or give the node a join token, which includes the \
-         server's fingerprint. Otherwise, a different server is responding at this address. No credentials \
-         were disclosed"
+        "{server} did not prove that it knows the cluster secret, and its certificate is not \
+         trusted. Either it is running an older version of Meetpoint or it is not the server you \
+         intended to reach. For an older version, upgrade the server or use a join token, which \
+         includes the server's fingerprint. No credentials were disclosed"
     )]
     SecretUnproven {
         /// The URL of the server.
@@ -273,8 +276,9 @@ impl OpenError {
 }
 
 fn mismatch_hint(pins: &Pins) -> String {
-    const HINT: &str = "the token was issued for a different server or an older key, or the connection is \
-                        being intercepted; get a new token from the operator";
+    const HINT: &str = "the token may be for a different server, the server's key may have \
+                        changed, or the connection may have been intercepted; get a new token from \
+                        the operator";
     pins.refused_issuer
         .as_ref()
         .map_or_else(|| HINT.to_owned(), |issuer| format!("{issuer}. Otherwise, {HINT}"))

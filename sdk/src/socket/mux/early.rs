@@ -1,9 +1,9 @@
 //! Buffers the first packets of a connection if they arrive before their source has been verified.
 //!
 //! A peer sends its first QUIC packet together with its response to this node's connectivity check.
-//! That response is what verifies the source, but it has to pass through the driver, so the QUIC
-//! packet is processed first. If the packet were dropped, QUIC would take three round trips to
-//! retransmit it.
+//! The response verifies the source, but it has to go through the driver task first, so the QUIC
+//! packet overtakes it. If the packet were dropped, QUIC would take three round trips to retransmit
+//! it.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -34,8 +34,8 @@ pub(super) enum Origin {
 impl Origin {
     fn sender(self, sources: &Sources<'_>) -> Option<SyntheticAddr> {
         match self {
-            Self::Direct(source) => sources.verified(source),
-            Self::Relayed(channel) => sources.relayed(channel),
+            Self::Direct(source) => sources.peer_for_source(source),
+            Self::Relayed(channel) => sources.peer_for_channel(channel),
         }
     }
 }

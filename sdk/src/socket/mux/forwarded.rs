@@ -59,12 +59,12 @@ impl Mux {
         received: Instant,
     ) {
         let carried = forward::read(datagram).filter(|_| self.forwarding.is_on());
-        let (Some((third, bytes)), Some((carrier, _))) = (carried, sources.direct(sender)) else {
+        let (Some((third, bytes)), Some((carrier, _))) = (carried, sources.direct_addr(sender)) else {
             return count(&self.counters.stray, 1);
         };
         match third {
             ForwardHeader::To(peer) => {
-                let remote = sources.direct(peer).filter(|_| self.forwarding.take(received));
+                let remote = sources.direct_addr(peer).filter(|_| self.forwarding.take(received));
                 let Some((_, remote)) = remote else { return count(&self.counters.no_path, 1) };
                 let frame = [&ForwardHeader::From(sender).header()[..], bytes].concat();
                 // A datagram that can't be sent is lost, as in any network.
@@ -76,7 +76,7 @@ impl Mux {
                 let (socket, source) = (Socket::Carrier(carrier), peer.socket_addr());
                 self.pass_stun(StunDatagram { socket, source, bytes: bytes.into(), received });
             }
-            ForwardHeader::From(peer) => match sources.forwarded(carrier, peer) {
+            ForwardHeader::From(peer) => match sources.peer_via_carrier(carrier, peer) {
                 Some(peer) => {
                     count(&self.counters.quic, 1);
                     self.relayed.push(peer, bytes);

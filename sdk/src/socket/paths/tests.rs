@@ -14,7 +14,7 @@ fn remote(port: u16) -> SocketAddr {
 
 fn heard(paths: &PathTable, ports: impl IntoIterator<Item = u16>) -> Vec<u16> {
     let sources = paths.sources();
-    ports.into_iter().filter(|port| sources.verified(remote(*port)).is_some()).collect()
+    ports.into_iter().filter(|port| sources.peer_for_source(remote(*port)).is_some()).collect()
 }
 
 #[test]
@@ -43,7 +43,9 @@ fn a_change_keeps_the_last_addresses_and_no_more() {
 async fn a_peer_that_has_left_is_lost_sooner_than_one_that_is_silent() {
     const SHORT_TIMEOUT: Duration = Duration::from_millis(20);
     let (paths, peer) = (PathTable::default(), node(1));
-    let is_lost = async || timeout(SHORT_TIMEOUT * 5, paths.left_for(&peer, SHORT_TIMEOUT)).await.is_ok();
+    let is_lost = async || {
+        timeout(SHORT_TIMEOUT * 5, paths.wait_for_sustained_departure(&peer, SHORT_TIMEOUT)).await.is_ok()
+    };
     paths.set(&peer, CandidatePair::main(remote(1))).unwrap();
     paths.set_departure(&peer, Some(Departure::Left));
     assert!(!is_lost().await, "it still answers");
@@ -56,12 +58,13 @@ async fn a_peer_that_has_left_is_lost_sooner_than_one_that_is_silent() {
 #[tokio::test]
 async fn another_process_is_a_restart() {
     let (paths, peer) = (PathTable::default(), node(1));
-    let is_restart = async |before| timeout(Duration::ZERO, paths.restarted(&peer, before)).await.is_ok();
+    let is_restart =
+        async |before| timeout(Duration::ZERO, paths.wait_for_restart(&peer, before)).await.is_ok();
     assert!(!is_restart(None).await);
     paths.set_process(&peer, 1);
     assert!(!is_restart(None).await, "the server has told of one process only");
     assert!(!is_restart(Some(1)).await);
-    let restarted = paths.restarted(&peer, None);
+    let restarted = paths.wait_for_restart(&peer, None);
     let changes = async {
         tokio::task::yield_now().await;
         paths.set_process(&peer, 2);
@@ -95,7 +98,7 @@ fn relayed_path_uses_a_channel() {
     paths.set(&peer, pair).unwrap();
     assert_eq!(paths.route_to(&peer), Some(Route::Relayed(channel(0x4000))));
     let addr = SyntheticAddr::of(&peer);
-    let relayed = |number| paths.sources().relayed(channel(number));
+    let relayed = |number| paths.sources().peer_for_channel(channel(number));
     assert_eq!((relayed(0x4000), relayed(0x4001)), (Some(addr), None));
     assert!(paths.sources().is_relay(server) && !paths.sources().is_relay(remote(1)));
     assert_eq!(heard(&paths, [1]), [0; 0], "the same address is somebody else by the main socket");
@@ -113,7 +116,7 @@ fn the_newest_check_owns_an_address() {
     paths.set(&old, CandidatePair::main(remote(1))).unwrap();
     paths.set(&new, CandidatePair::main(remote(1))).unwrap();
     assert_eq!(paths.route_to(&old), None);
-    assert_eq!(paths.sources().verified(remote(1)), Some(SyntheticAddr::of(&new)));
+    assert_eq!(paths.sources().peer_for_source(remote(1)), Some(SyntheticAddr::of(&new)));
 
     paths.remove(&old);
     assert_eq!(heard(&paths, [1]), [1], "the address is no longer the old peer's to remove");
@@ -130,7 +133,7 @@ fn equivalent_addresses_are_normalised() {
     for (set, seen, expect) in cases {
         let paths = PathTable::default();
         paths.set(&node(1), CandidatePair::main(set.parse().unwrap())).unwrap();
-        let verified = paths.sources().verified(seen.parse().unwrap());
+        let verified = paths.sources().peer_for_source(seen.parse().unwrap());
         assert_eq!(verified.is_some(), expect, "{set} heard as {seen}");
     }
 }
