@@ -234,7 +234,7 @@ impl fmt::Display for NatDepth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.at_most, self.proven) {
             (1, true) => f.write_str("one NAT (the first router responds from the public address)"),
-            (1, false) => f.write_str("probably one NAT (the hop after the first router is on the internet)"),
+            (1, false) => f.write_str("probably one NAT (the second hop has a public address)"),
             (most, true) => write!(
                 f,
                 "at most {most} NATs (the router {most} hops away responds from the public address)"

@@ -100,7 +100,8 @@ impl Connection {
         Self { local, state, path, paths, _release }
     }
 
-    /// Returns a future that completes when the connection has closed, without keeping it alive.
+    /// Returns a future that completes when the connection closes. The future does not keep the
+    /// connection alive.
     pub(crate) fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         self.state.ended.clone().cancelled_owned()
     }

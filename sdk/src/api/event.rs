@@ -41,7 +41,7 @@ pub enum Event {
         /// `true` if the node was already a member and has rejoined. When replicated servers elect
         /// a new leader, the node can rejoin without a preceding [`Event::Disconnected`].
         again: bool,
-        /// The URL or seed address of the server that admitted the node, exactly as it was given.
+        /// The URL or seed address of the server that admitted the node, exactly as configured.
         server: String,
     },
     /// The server determined how the node can be reached.

@@ -1,13 +1,13 @@
-//! Splits large packets into pieces after a connection has moved off a path that [supports jumbo
+//! Splits large packets into fragments after a connection has moved off a path that [supports jumbo
 //! frames](super::jumbo).
 //!
-//! There is no way to notify QUIC that the MTU has shrunk. Left alone, QUIC keeps sending large
-//! packets until four rounds of them have been lost. This can take a long time, because QUIC may
-//! wait several seconds between probes after an outage. Splitting the packets lets them through
-//! immediately. If the path loses or reorders pieces, QUIC falls back to small packets by itself.
+//! There is no way to notify QUIC that the MTU has shrunk. Without this, QUIC keeps sending
+//! oversized packets until it has seen four loss bursts. This can take a long time, because QUIC
+//! may wait several seconds between probes after an outage. Splitting the packets lets them through
+//! immediately. If the path loses or reorders fragments, QUIC falls back to small packets by itself.
 //!
-//! Each piece starts with a QUIC long header that has a custom version number (RFC 8999, section
-//! 5.1), so relays and forwarding peers deliver it unchanged. Pieces are only sent to peers that
+//! Each fragment starts with a QUIC long header that has a custom version number (RFC 8999, section
+//! 5.1), so relays and forwarding peers deliver it unchanged. Fragments are only sent to peers that
 //! have advertised support for large packets.
 
 use std::collections::HashMap;

@@ -235,7 +235,7 @@ impl Findings {
             },
         );
         if let Some(behavior) = self.behavior.filter(|behavior| behavior.mapping != Some(Mapping::None)) {
-            let silent = || "unknown (some of the nearest routers did not respond)".to_owned();
+            let silent = || "unknown (some of the first few hops did not respond)".to_owned();
             line("depth", behavior.depth.map_or_else(silent, |depth| depth.to_string()));
         }
         for obstacle in self.servers.iter().flat_map(|server| &server.obstacles) {
@@ -471,7 +471,7 @@ ports      router 10.0.1.1 supports NAT-PMP; its external address is 20.0.8.1";
 server     https://20.0.0.1:8080: control 12.3 ms, udp 11.0 ms, tls unreachable (refused)
 address    10.0.1.2, seen as 20.0.9.1:7000
 nat        a symmetric NAT (mapping address-and-port-dependent, filtering address-and-port-dependent)
-depth      unknown (some of the nearest routers did not respond)
+depth      unknown (some of the first few hops did not respond)
 ipv6       no
 ports      router 10.0.1.1 supports NAT-PMP, but its external address 20.0.8.1 differs from the address seen by the server
 class      Private (based on STUN only)

@@ -123,8 +123,8 @@ pub enum RunError {
     Removed,
     /// The other servers have lost changes of this one's registry. It has kept a copy, and rejoins them when it is started again.
     #[error(
-        "this server has diverged: it has changes that the other servers lost; restart this server \
-         to rejoin the group"
+        "this server has diverged: it contains changes that the other servers no longer have; \
+         restart it to rejoin the group"
     )]
     Diverged,
 }

@@ -7,8 +7,8 @@
 //!
 //! The relay's own IP address is a special case. It hosts the relayed addresses of other clients,
 //! so clients must be able to create a permission for it. However, other services such as a media
-//! server may listen on the same IP address, so ports that are not relay ports are treated like the
-//! host's other addresses.
+//! server may listen on the same IP address, so ports outside the relay port range are blocked by
+//! default, just as the host's other addresses are.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -136,7 +136,7 @@ impl VerifiedMessage {
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/announce", tag = "blocks", operation_id = "announce_peer", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "A message signed by the node, with the payload `{\"type\": \"node:announce\", \"data\": \
-        {...}}`. With the admin token, send an unsigned `nodeId` and `data` instead. All fields of \
+        {...}}`. With the admin token, no signature is needed: send `nodeId` and `data` directly. All fields of \
         `data` are optional: `addresses` (up to 8, in `host:port` format), `region`, `version`, \
         `capabilities` (up to 16 names), `metrics` (in the same format as in the peer list) and \
         `join`.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"addresses": ["203.0.113.7:9000"], "region": "eu-west", "join": {"name": "store-1"}}})),
@@ -169,7 +169,7 @@ pub(super) async fn announce(
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/disconnect", tag = "blocks", operation_id = "disconnect_peer", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "A message signed by the node, with the payload `{\"type\": \"node:leave\"}`. With the admin \
-        token, send an unsigned `nodeId` instead.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa"})),
+        token, no signature is needed: send `nodeId` directly.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa"})),
     responses((status = NO_CONTENT, description = "The node's announcement was withdrawn"))
 )]
 pub(super) async fn disconnect(

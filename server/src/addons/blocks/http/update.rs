@@ -22,7 +22,7 @@ use crate::util::clock::UnixMs;
     post, path = "/v1/clusters/{cluster}/blocks/{block}/temperature", tag = "blocks", operation_id = "heat_block", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "A message signed by the node, with a payload such as `{\"type\": \"TEMPERATURE\", \
         \"blockId\": \"films/1\", \"data\": {\"amount\": 1}, \"cluster\": \"default\"}`. With the \
-        admin token, send an unsigned `nodeId` and `data` instead.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"amount": 1}})),
+        admin token, no signature is needed: send `nodeId` and `data` directly.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"amount": 1}})),
     responses((status = NO_CONTENT, description = "The update was stored"))
 )]
 pub(super) async fn heat(
@@ -40,7 +40,7 @@ pub(super) async fn heat(
     post, path = "/v1/clusters/{cluster}/blocks/{block}/location", tag = "blocks", operation_id = "locate_block", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "A message signed by the node, with a payload such as `{\"type\": \"LOCATION\", \"blockId\": \
         \"films/1\", \"data\": {\"held\": true}, \"cluster\": \"default\"}`. With the admin token, \
-        send an unsigned `nodeId` and `data` instead.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"held": true}})),
+        no signature is needed: send `nodeId` and `data` directly.", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"held": true}})),
     responses((status = NO_CONTENT, description = "The update was stored"))
 )]
 pub(super) async fn locate(
