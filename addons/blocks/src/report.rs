@@ -41,7 +41,7 @@ pub struct RawBatch {
 impl From<Batch> for RawBatch {
     fn from(batch: Batch) -> Self {
         let raw = |update| {
-            to_raw_value(update).expect("updates always serialize to JSON: all map keys are strings")
+            to_raw_value(update).expect("serializing an update cannot fail because all map keys are strings")
         };
         Self {
             cluster: None,

@@ -1,15 +1,16 @@
 //! Holds connect requests for peers that are expected to reconnect soon.
 //!
-//! After a restart or a leader change, nodes reconnect one by one, and the first to arrive may
-//! request peers that are not back yet. Instead of failing, a request for a registered node waits
-//! until [`Limits::return_timeout`](crate::Limits::return_timeout) has elapsed since the broker
-//! started. There is no wait if the peer has already rejoined and left again.
+//! After a restart or a leader change, nodes reconnect one by one, and the first to arrive may try
+//! to connect to peers that have not reconnected yet. Instead of failing, a request for a
+//! registered node waits until [`Limits::return_timeout`](crate::Limits::return_timeout) has
+//! elapsed since the broker started. There is no wait if the peer has already rejoined and left
+//! again.
 //!
 //! Requests also wait for a peer that was disconnected by a seed, server or proxy failure.
 //!
 //! When a leader fails, all of its nodes rejoin at once. The broker prioritizes nodes that are the
-//! target of a pending request. While those nodes are arriving, it delays other handshakes by
-//! holding back their `challenge` messages, which it later sends in small batches.
+//! target of a pending request. Until those nodes have rejoined, it withholds the `challenge`
+//! message from all other nodes, and then sends the challenges in small batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

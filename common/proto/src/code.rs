@@ -231,7 +231,7 @@ codes! {
     /// The server at the seed's address presented a key that differs from the pinned key.
     SeedWrongKey = "seed_wrong_key",
         "the server at the seed's address presented an unexpected key; compare the configured key with \
-         `seed_key` in that server's /v1/status, and update the seed if its key has changed";
+         `seed_key` in that server's /v1/status, and register the seed again if it has changed";
     /// The server at the seed's address does not recognize that address as its own.
     SeedNotHere = "seed_not_here",
         "the server at the seed's address is not configured to use that address; on that server, set the \

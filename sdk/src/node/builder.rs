@@ -1231,7 +1231,7 @@ fn bind(
 /// Builds the error to return when startup cannot succeed. A contradictory configuration is
 /// reported directly. Otherwise, the error lists the failure of each server.
 fn hopeless_error(failures: &ConnectFailures) -> StartError {
-    match failures.hopeless() {
+    match failures.permanent_failure() {
         Some(error) if matches!(*error, OpenError::PlainRefused { .. }) => StartError::PlainHttp(error),
         Some(error) if matches!(*error, OpenError::Sealed { .. }) => StartError::Sealed(error),
         _ => StartError::NoServer { last: failures.to_string() },

@@ -41,12 +41,14 @@ pub(super) async fn wait_for_first_join(
             // If the user signs in just after the portal has intercepted an attempt, the portal is
             // no longer detected and the attempt looks like a permanent certificate error. Wait for
             // one more attempt before giving up.
-            Stage::Starting(failures) if was_behind_portal || failures.hopeless().is_none() => failures,
+            Stage::Starting(failures) if was_behind_portal || failures.permanent_failure().is_none() => {
+                failures
+            }
             _ => return Some(stage),
         };
         was_behind_portal = failures.has_portal();
 
-        if failures.are_refusals() && !warned_unreachable {
+        if failures.all_connections_refused() && !warned_unreachable {
             warned_unreachable = true;
             tracing::warn!("no server is reachable yet; retrying: {failures}");
         }

@@ -4,8 +4,8 @@
 //! Most of QUIC's processing cost is per packet, so large packets increase throughput by about 50%.
 //!
 //! All other paths use 1,200-byte packets, because raising the size to the 1,452 bytes that
-//! Ethernet allows makes no measurable difference. Connections rarely have to move off a jumbo
-//! path. Most path changes happen on laptops, and laptops do not use jumbo frames.
+//! Ethernet allows makes no measurable difference. Falling back from a jumbo path to smaller
+//! packets is rare, because most path changes happen on laptops, which do not use jumbo frames.
 
 use std::net::SocketAddr;
 

@@ -352,7 +352,7 @@ impl ConnectFailures {
     }
 
     /// No server runs at any of the addresses, as far as can be seen now, and there will be no others.
-    pub(crate) fn are_refusals(&self) -> bool {
+    pub(crate) fn all_connections_refused(&self) -> bool {
         let is_refusal = |(_, failure): &(String, Option<ConnectFailure>)| match failure {
             Some(ConnectFailure::Open(error)) => error.is_refusal(),
             _ => false,
@@ -381,7 +381,7 @@ impl ConnectFailures {
     }
 
     /// The error, if waiting does not help with any server and there will be no others: then the user has to change something.
-    pub(crate) fn hopeless(&self) -> Option<Arc<OpenError>> {
+    pub(crate) fn permanent_failure(&self) -> Option<Arc<OpenError>> {
         let hopeless = |(_, failure): &(String, Option<ConnectFailure>)| match failure {
             Some(ConnectFailure::Open(error)) if error.is_permanent() => Some(Arc::clone(error)),
             _ => None,

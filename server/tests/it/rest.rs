@@ -43,7 +43,7 @@ pub(crate) fn templates() -> Vec<(Method, String)> {
     let mut operations = Vec::new();
     let mut path = String::new();
     let paths = contract.lines().skip_while(|line| *line != "paths:").skip(1);
-    for line in paths.take_while(|line| line.starts_with(' ')) {
+    for line in paths.take_while(|line| line.is_empty() || line.starts_with(' ')) {
         if let Some(found) = line.strip_prefix("  /").and_then(|rest| rest.strip_suffix(':')) {
             path = format!("/{found}");
         } else if let Some(method) = line.strip_prefix("    ").and_then(|rest| rest.strip_suffix(':'))

@@ -90,12 +90,14 @@ fn the_relay_has_the_addresses_of_the_public_name() {
     let _names = EtcFiles::of(lab.server(), &[hosts]);
     let data = tempfile::tempdir().expect("a directory");
     let both = serve(lab.server(), &data.path().join("both"), "--public meet.test");
-    both.process.expect_log("[20.0.0.2, 2a0f::2]", STEP_TIMEOUT).expect("not the machine's first addresses");
+    both.process
+        .expect_log(r#"relay="20.0.0.2, 2a0f::2""#, STEP_TIMEOUT)
+        .expect("not the machine's first addresses");
 
     let host = lab.ipv6_host().expect("a host");
     shell(&host, "ip addr add 10.0.0.5/32 dev lo");
     let six = serve(&host, &data.path().join("six"), "--public auto");
-    six.process.expect_log("[2a0f::b]", STEP_TIMEOUT).expect("no private address");
+    six.process.expect_log(r#"relay="2a0f::b""#, STEP_TIMEOUT).expect("no private address");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The state of a node that stays online by sending periodic announcements.
+//! Per-node state for nodes that count as online as long as they keep sending announcements.
 
 use std::net::IpAddr;
 use std::sync::Arc;

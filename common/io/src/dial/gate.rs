@@ -1,4 +1,4 @@
-//! The dialer's interface to the network, and an implementation that allows all traffic.
+//! The trait that controls the dialer's network access, and an implementation that allows everything.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

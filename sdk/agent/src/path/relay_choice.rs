@@ -1,14 +1,14 @@
-//! Moves a relayed path to the relays the server chooses for it.
+//! Migrates a relayed path to the relays that the server selects.
 //!
 //! The node waits one second before reporting a relayed path, so paths that quickly become direct
 //! put no load on the server. Once the server has chosen relays, both nodes create allocations on
 //! them, get a new introduction, and check the resulting candidate pairs. Traffic moves over once
 //! one of these pairs is valid.
 //!
-//! If no pair through a relay works, or the relay performs much worse than the standby, the node
-//! reports it as failed and the server chooses another. The node also reports a path that has no
-//! working pairs at all, because the initial relay might be granting allocations but dropping
-//! traffic.
+//! The node reports a relay as failed if none of its candidate pairs work or if it performs much
+//! worse than the backup relay and the server chooses another. The node also reports a path that
+//! has no working pairs at all, because the initial relay might be granting allocations but
+//! dropping traffic.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

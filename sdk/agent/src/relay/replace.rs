@@ -2,22 +2,23 @@
 //!
 //! An allocation is tied to the session in which it was created. The server treats each session of
 //! a node as a different TURN user, so it rejects a Refresh from a later session with error 441
-//! (RFC 8656, section 8.2). Introductions are tied to sessions too, so after a node rejoins, peers
-//! with an allocation on the same server can no longer reach its old relayed address. The old
-//! allocation expires no later than its credential. While it exists, any request for a second
-//! allocation from the same socket fails with error 437 (section 7.2).
+//! (RFC 8656, section 8.2). The relay only forwards between two of its allocations if their
+//! sessions have been introduced. After a node rejoins, peers on the same relay therefore cannot
+//! reach its old address. The old allocation expires no later than its credential. While it exists,
+//! any request for a second allocation from the same socket fails with error 437 (section 7.2).
 //!
 //! If no path uses the old allocation, it is released and a new one is created from the same
 //! socket. Otherwise, it is replaced as follows:
 //!
-//! 1. A second allocation is created over a stream.
+//! 1. A second allocation is created over TCP or TLS.
 //! 2. The peers are introduced again so they can also reach the node at its new address.
 //! 3. Once no path depends on the old allocation, this node stops using it to send data or respond
-//!    to connectivity checks. One more introduction prompts the peers to stop using it too.
+//!    to connectivity checks. The node then exchanges candidates again so that its peers stop using
+//! it too.
 //! 4. The old allocation is released. Until then, the node still accepts data through it.
 //!
-//! A replacement may end up on a stream simply because the UDP socket was occupied. The same
-//! procedure later moves it back to UDP.
+//! A replacement may use TCP or TLS only because the old allocation still held the UDP socket. The
+//! same procedure later moves it back to UDP.
 
 use std::time::{Duration, Instant};
 

@@ -25,10 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[non_exhaustive]
 pub enum AddError {
     /// The members share no secret, so a new member has to join in the same way as this one.
-    #[error(
-        "this member has no cluster secret to share; configure the new member to join the same \
-         way this one did"
-    )]
+    #[error("this member has no cluster secret to share; give the new member the same kind of credential")]
     NoSecret,
     /// No member is a seed.
     #[error("the cluster has no seed member; configure the new member with the server's address instead")]

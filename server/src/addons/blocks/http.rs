@@ -242,7 +242,7 @@ async fn report(
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/request", tag = "blocks", operation_id = "sync_blocks",
     request_body(content = String, content_type = "application/octet-stream",
-        description = "The first and last hash of a range, followed by a sketch (a compact summary) of the \
+        description = "The start and end of a hash range, followed by a compact summary (sketch) of the \
             node's blocks in that range. The protocol specification in the Meetpoint manual defines \
             the encoding. The maximum size is 256 KiB."),
     responses(

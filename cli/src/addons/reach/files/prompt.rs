@@ -55,6 +55,6 @@ mod tests {
             ..Entry::default()
         };
         let entries = [entry(&["photos", "a.jpg"]), entry(&["photos", "b.jpg"]), entry(&["x\u{1b}[2J"])];
-        assert_eq!(describe("laptop", &entries), "laptop sends 3 files, 4.5 MB (photos, x_[2J)");
+        assert_eq!(describe("laptop", &entries), "laptop wants to send 3 files, 4.5 MB (photos, x_[2J)");
     }
 }

@@ -15,7 +15,7 @@ use crate::udp::{Message, StreamInput};
 
 #[tokio::test(start_paused = true)]
 async fn garbage_closes_the_connection() {
-    let reason = "neither a STUN message nor ChannelData begins here";
+    let reason = "expected a STUN or ChannelData message";
     for garbage in [&b"\x80"[..], b"\x16\x03\x01\x02\x00\x01\x00\x01\xFC", b"\0\x01\0\0HTTP"] {
         let mut piped = Piped::new();
         // The request before the garbage is answered.
