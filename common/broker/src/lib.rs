@@ -219,7 +219,7 @@ impl Broker {
             }
             Input::Credential { conn, credential } => self.handle_stun_credential(now, conn, credential),
             Input::Observed { presence, source } => {
-                self.handle_observation(now, presence, addr::unmap(source))
+                self.handle_observation(now, presence, addr::unmap(source));
             }
             Input::ObservedBySeed { cluster, presence, source } => {
                 self.handle_seed_observation(now, &cluster, presence, addr::unmap(source));

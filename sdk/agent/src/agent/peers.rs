@@ -465,7 +465,7 @@ impl Agent {
                 self.env.transmit(now, Socket::Extra(number), pair.remote, payload, ttl);
             }
             Base::Relay(id) => {
-                self.relays.for_allocation(id).send(now, &mut self.env, id, pair.remote, &payload)
+                self.relays.for_allocation(id).send(now, &mut self.env, id, pair.remote, &payload);
             }
             Base::Carrier(carrier) => {
                 self.env.transmit(now, Socket::Carrier(carrier), pair.remote, payload, ttl);

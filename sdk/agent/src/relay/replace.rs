@@ -14,7 +14,7 @@
 //! 2. The peers are introduced again so they can also reach the node at its new address.
 //! 3. Once no path depends on the old allocation, this node stops using it to send data or respond
 //!    to connectivity checks. The node then exchanges candidates again so that its peers stop using
-//! it too.
+//!    it too.
 //! 4. The old allocation is released. Until then, the node still accepts data through it.
 //!
 //! A replacement may use TCP or TLS only because the old allocation still held the UDP socket. The

@@ -166,7 +166,7 @@ impl AllocationTable {
     }
 
     /// Delivers a packet from one relayed address to another. `to` must belong to this shard.
-    pub(crate) fn inside<'a>(
+    pub(crate) fn relay_between_clients<'a>(
         &mut self,
         now: Instant,
         (from, holder): (SocketAddr, Holder),
@@ -184,7 +184,7 @@ impl AllocationTable {
     }
 
     /// Relays a datagram that a peer sent to a relay socket (RFC 8656, section 11.4).
-    pub(crate) fn inbound<'a>(
+    pub(crate) fn relay_from_peer<'a>(
         &mut self,
         now: Instant,
         at: RelayId,

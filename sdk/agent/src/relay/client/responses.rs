@@ -204,7 +204,7 @@ impl Client {
             (TurnRequest::Refresh(_), _) if self.phase == Phase::Closing => self.phase = Phase::Closed,
             // The allocation is gone, and a new one can be requested immediately.
             (TurnRequest::Follow { .. }, 405 | 437) | (TurnRequest::Refresh(_), 437) => {
-                self.fail(Duration::ZERO)
+                self.fail(Duration::ZERO);
             }
             (TurnRequest::Allocate { .. } | TurnRequest::Refresh(_) | TurnRequest::Follow { .. }, code) => {
                 self.fail(retry_delay(code));
