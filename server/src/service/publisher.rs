@@ -287,10 +287,10 @@ impl Publisher {
         match tokio::task::spawn_blocking(write).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                warn!(%error, "failed to update the credential secret file; the file is out of date")
+                warn!(%error, "failed to update the credential secret file; the file is out of date");
             }
             Err(error) => {
-                warn!(%error, "failed to update the credential secret file; the file may be out of date")
+                warn!(%error, "failed to update the credential secret file; the file may be out of date");
             }
         }
     }
