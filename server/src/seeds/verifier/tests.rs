@@ -82,7 +82,7 @@ impl Scan {
     /// Whether this address would be asked; if not, why. Nothing is sent.
     fn chooses(&self, ip: &str) -> Result<IpAddr, Code> {
         let ip: IpAddr = ip.parse().unwrap();
-        self.attempt(SocketAddr::new(ip, 80)).choose(&[ip]).map_err(|refused| code(&refused).unwrap())
+        self.attempt(SocketAddr::new(ip, 80)).select_ip(&[ip]).map_err(|refused| code(&refused).unwrap())
     }
 }
 
