@@ -17,6 +17,7 @@ pub mod dependencies;
 pub mod harness;
 #[cfg(target_os = "linux")]
 pub mod lab;
+pub mod line;
 #[cfg(target_os = "linux")]
 pub mod networks;
 #[cfg(target_os = "linux")]

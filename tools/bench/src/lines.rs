@@ -1,4 +1,4 @@
-//! One stream on the lines that people have, beside TCP with CUBIC and iroh.
+//! One stream on the lines that people have, compared with TCP and iroh.
 //!
 //! Each contestant has a lab of its own with the same line and the same losses. A laptop behind a NAT downloads from a public machine, and has
 //! bytes echoed over a second connection meanwhile.
@@ -17,8 +17,8 @@ use super::program::program;
 use super::table::medians;
 use super::workload::{Figure, figure};
 use contestant::{Contestant, DOWNLOAD, ECHO, Pipe, Rig};
-use meetpoint_test_support::harness::delay::Line;
 use meetpoint_test_support::harness::meter::machine;
+use meetpoint_test_support::line::Line;
 
 /// The pause between two echoes.
 const ECHO_INTERVAL: Duration = Duration::from_millis(100);
@@ -40,6 +40,9 @@ pub struct LinesArgs {
     /// Meetpoint's program. Without it the one beside this program.
     #[arg(long, value_name = "PROGRAM")]
     pub meetpoint: Option<PathBuf>,
+    /// Another build of Meetpoint to compare with.
+    #[arg(long, value_name = "PROGRAM")]
+    pub baseline: Option<PathBuf>,
 }
 
 /// A line, and what is measured on it.
@@ -49,12 +52,30 @@ pub enum Case {
     Reordering,
     /// 20 Mbit/s, 40 ms, 1 % loss.
     Loss,
+    /// The same as `loss`, with up to 10 ms of jitter.
+    LossJitter,
+    /// The same as `loss`, with 1 % of packets 5 ms late.
+    LossReordering,
+    /// The same as `loss`, with a token bucket instead of a queue.
+    LossPolicer,
     /// 100 Mbit/s, 200 ms, 0.1 % loss.
     LongFat,
+    /// 1 Gbit/s, 150 ms.
+    Gigabit,
+    /// No emulated link, so the CPU is the limit.
+    Lan,
+    /// 20 Mbit/s, 40 ms, a buffer of 5 ms, shared with a download over TCP with CUBIC.
+    SharedShort,
+    /// The same with a buffer of 40 ms.
+    Shared,
+    /// The same with a buffer of one second.
+    SharedLong,
     /// 10 Mbit/s, 40 ms, a buffer of one second.
     Bufferbloat,
     /// 100 Mbit/s, 40 ms, only through an HTTP proxy.
     Proxy,
+    /// The same as `loss`, only through an HTTP proxy.
+    ProxyLoss,
     /// From the start of a process to its first answered byte, at 200 ms.
     Start,
     /// The same without UDP.
@@ -63,45 +84,79 @@ pub enum Case {
 
 impl Case {
     fn line(self) -> Line {
-        let clean = |mbit_per_s: u32, round_trip_ms: u64| {
-            let round_trip = Duration::from_millis(round_trip_ms);
-            Line { mbit_per_s, round_trip, buffer: round_trip, lost_permille: 0, late_permille: 0 }
-        };
+        let dsl = Line::clean(20, 40);
+        let lossy = Line { lost_permille: 10, ..dsl };
+
         match self {
-            Self::Reordering => Line { late_permille: 10, ..clean(20, 40) },
-            Self::Loss => Line { lost_permille: 10, ..clean(20, 40) },
-            Self::LongFat => Line { lost_permille: 1, ..clean(100, 200) },
-            Self::Bufferbloat => Line { buffer: Duration::from_secs(1), ..clean(10, 40) },
-            Self::Proxy => clean(100, 40),
-            Self::Start | Self::StartRelayed => clean(100, 200),
+            Self::Reordering => Line { late_permille: 10, ..dsl },
+            Self::Loss | Self::ProxyLoss => lossy,
+            Self::LossJitter => Line { jitter: Duration::from_millis(10), ..lossy },
+            Self::LossReordering => Line { late_permille: 10, ..lossy },
+            Self::LossPolicer => Line { is_policed: true, ..lossy },
+            Self::LongFat => Line { lost_permille: 1, ..Line::clean(100, 200) },
+            Self::Gigabit => Line::clean(1_000, 150),
+            Self::Lan => Line::clean(u32::MAX, 0),
+            Self::SharedShort => Line { buffer: Duration::from_millis(5), ..dsl },
+            Self::Shared => dsl,
+            Self::SharedLong => Line { buffer: Duration::from_secs(1), ..dsl },
+            Self::Bufferbloat => Line { buffer: Duration::from_secs(1), ..Line::clean(10, 40) },
+            Self::Proxy => Line::clean(100, 40),
+            Self::Start | Self::StartRelayed => Line::clean(100, 200),
         }
+    }
+
+    const fn is_shared(self) -> bool {
+        matches!(self, Self::SharedShort | Self::Shared | Self::SharedLong)
+    }
+
+    /// Returns whether contestants that ran concurrently would compete for the processors.
+    const fn needs_whole_machine(self) -> bool {
+        matches!(self, Self::Gigabit | Self::Lan | Self::Proxy)
     }
 }
 
 /// Measures, and prints a table for each case.
 pub fn run(args: &LinesArgs) -> Result<(), HarnessError> {
-    let mut contestants = vec![Contestant::Tcp, Contestant::Meetpoint(program(args.meetpoint.as_deref())?)];
+    let meetpoint = Contestant::Meetpoint(program(args.meetpoint.as_deref())?);
+    let mut contestants = vec![Contestant::Bbr, Contestant::Cubic, meetpoint];
+    contestants.extend(args.baseline.clone().map(Contestant::Baseline));
     contestants.extend(args.iroh.clone().map(Contestant::Iroh));
+
     println!("{}\n", machine());
     for &case in if args.only.is_empty() { Case::value_variants() } else { &args.only } {
-        let series = |contestant: &Contestant| {
-            let rounds = (0..args.rounds).map(|round| measure(contestant, case, round, args.seconds));
-            Ok(Series {
-                name: contestant.name().to_owned(),
-                rounds: rounds.collect::<Result<_, HarnessError>>()?,
-            })
-        };
-        // Only the fastest case would make the contestants compete for the processors.
-        let all: Result<Vec<Series>, HarnessError> = match case {
-            Case::Proxy => contestants.iter().map(series).collect(),
-            _ => thread::scope(|scope| {
-                let running: Vec<_> = contestants.iter().map(|one| scope.spawn(|| series(one))).collect();
-                running.into_iter().map(|one| one.join().expect("no panic")).collect()
-            }),
-        };
-        println!("{}", medians(&format!("{case:?}"), &all?));
+        // The algorithm is a property of the route, so BBR would also apply to the competing download.
+        let contestants = &contestants[usize::from(case.is_shared())..];
+        println!("{}", medians(&format!("{case:?}"), &measure_rounds(contestants, case, args)?));
     }
     Ok(())
+}
+
+/// Measures all contestants in each round, so that they see the same conditions on the machine.
+fn measure_rounds(
+    contestants: &[Contestant],
+    case: Case,
+    args: &LinesArgs,
+) -> Result<Vec<Series>, HarnessError> {
+    let mut all: Vec<Series> =
+        contestants.iter().map(|one| Series { name: one.name().to_owned(), rounds: Vec::new() }).collect();
+
+    for round in 0..args.rounds {
+        let measure = |contestant| measure(contestant, case, round, args.seconds);
+        let results: Vec<_> = if case.needs_whole_machine() {
+            contestants.iter().map(measure).collect()
+        } else {
+            thread::scope(|scope| {
+                let running: Vec<_> =
+                    contestants.iter().map(|one| scope.spawn(move || measure(one))).collect();
+                running.into_iter().map(|one| one.join().expect("no panic")).collect()
+            })
+        };
+
+        for (series, figures) in all.iter_mut().zip(results) {
+            series.rounds.push(figures?);
+        }
+    }
+    Ok(all)
 }
 
 fn measure(
@@ -116,28 +171,34 @@ fn measure(
         Case::Start | Case::StartRelayed => {
             Ok(vec![figure("round trips", started.elapsed().div_duration_f64(case.line().round_trip), 1)])
         }
-        _ => download(rig.open(DOWNLOAD)?, echo, Duration::from_secs(seconds)),
+        _ => download(&rig, case, echo, Duration::from_secs(seconds)),
     });
     figures.map_err(HarnessError::io(contestant.name()))
 }
 
-fn download(mut data: Pipe, mut echo: Pipe, duration: Duration) -> io::Result<Vec<Figure>> {
+fn download(rig: &Rig<'_>, case: Case, mut echo: Pipe, duration: Duration) -> io::Result<Vec<Figure>> {
+    let mut downloads = vec![rig.open(DOWNLOAD)?];
+    if case.is_shared() {
+        downloads.push(rig.open_as(&Contestant::Cubic, DOWNLOAD)?);
+    }
+
     let end = Instant::now() + duration;
     let mut trips = Vec::new();
-    let bytes = thread::scope(|scope| {
-        let reading = scope.spawn(|| data.read_until(end));
+    let received: Vec<usize> = thread::scope(|scope| {
+        let reading: Vec<_> = downloads.iter_mut().map(|data| scope.spawn(|| data.read_until(end))).collect();
         while trips.is_empty() || Instant::now() < end {
             let sent = Instant::now();
             echo.exchange(ECHO)?;
             trips.push(sent.elapsed());
             thread::sleep(ECHO_INTERVAL);
         }
-        reading.join().expect("no panic")
+        reading.into_iter().map(|one| one.join().expect("no panic")).collect::<io::Result<_>>()
     })?;
+
+    let rate = |(name, bytes)| figure(name, 8e-6 * bytes as f64 / duration.as_secs_f64(), 1);
+    let mut figures: Vec<_> = ["Mbit/s", "competing Mbit/s"].into_iter().zip(received).map(rate).collect();
     trips.sort();
-    let rate = 8e-6 * bytes as f64 / duration.as_secs_f64();
-    Ok(vec![
-        figure("Mbit/s", rate, 1),
-        figure("echo, median ms", 1e3 * trips[trips.len() / 2].as_secs_f64(), 0),
-    ])
+    figures.push(figure("echo, median ms", 1e3 * trips[trips.len() / 2].as_secs_f64(), 0));
+    figures.push(figure("dropped at the bottleneck, %", rig.overflow_percent(), 1));
+    Ok(figures)
 }

@@ -8,14 +8,12 @@
 //! One pair of machines may have a slower route than all others. Frames that take equally long are passed on in the order in
 //! which they came. Only a [`Bottleneck`] loses frames on purpose.
 
-mod bottleneck;
-
 use std::collections::{BTreeMap, VecDeque};
 use std::io::IoSliceMut;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::{AsFd, AsRawFd as _, OwnedFd};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -29,7 +27,7 @@ use nix::sys::socket::{
 use nix::sys::time::TimeSpec;
 
 use super::{HarnessError, run_command};
-pub use bottleneck::{Bottleneck, Line};
+use crate::line::Bottleneck;
 
 /// The receive buffer of each port: room for a few thousand frames that the thread has not read yet.
 const BUFFER_BYTES: usize = 8 << 20;
@@ -99,9 +97,24 @@ impl SlowSwitch {
         Self::start(lab, Box::new(move |_, frame| Some(if is_far(frame) { one_way } else { Duration::ZERO })))
     }
 
-    /// Gives the public network a line's round trip, and one machine the rest of that line.
-    pub fn with_bottleneck(lab: &Lab, mut bottleneck: Bottleneck) -> Result<Self, HarnessError> {
-        Self::start(lab, Box::new(move |now, frame| bottleneck.delay(now, frame)))
+    /// Gives the public network the round trip of a link, and sends the frames for one machine
+    /// through that link's bottleneck.
+    pub fn with_bottleneck(
+        lab: &Lab,
+        to: Ipv4Addr,
+        bottleneck: Arc<Mutex<Bottleneck>>,
+    ) -> Result<Self, HarnessError> {
+        let delay = move |now, frame: &[u8]| {
+            let mut bottleneck = bottleneck.lock().unwrap_or_else(PoisonError::into_inner);
+            let [_, destination] = IPV4_ENDS;
+
+            if frame.get(ETHERTYPE) == Some(&IPV4) && frame.get(destination) == Some(&to.octets()) {
+                bottleneck.transit(now, frame.len())
+            } else {
+                Some(bottleneck.propagation_delay())
+            }
+        };
+        Self::start(lab, Box::new(delay))
     }
 
     fn start(lab: &Lab, delay: Delay) -> Result<Self, HarnessError> {

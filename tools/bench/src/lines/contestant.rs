@@ -3,12 +3,15 @@
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
 use meetpoint_test_support::binary::Server;
 use meetpoint_test_support::command::{shell, started};
+use meetpoint_test_support::harness::delay::SlowSwitch;
 use meetpoint_test_support::lab::runtime_on;
+use meetpoint_test_support::line::Bottleneck;
 use meetpoint_test_support::networks::{PROXY_PORT, Site, without_proxy};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -16,7 +19,6 @@ use tokio::runtime::Runtime;
 
 use super::Case;
 use crate::HarnessError;
-use meetpoint_test_support::harness::delay::{Bottleneck, SlowSwitch};
 
 /// The first byte of a stream, which chooses the service's work.
 pub(super) const ECHO: u8 = b'e';
@@ -26,15 +28,20 @@ const SERVER_PORT: u16 = 8080;
 const BUFFER_LEN: usize = 64 << 10;
 
 pub(super) enum Contestant {
-    Tcp,
+    Bbr,
+    Cubic,
     Meetpoint(PathBuf),
+    /// Another build of Meetpoint.
+    Baseline(PathBuf),
     Iroh(PathBuf),
 }
 
 impl Contestant {
     pub(super) const fn name(&self) -> &'static str {
         match self {
-            Self::Tcp => "TCP",
+            Self::Bbr => "TCP with BBR",
+            Self::Cubic => "TCP with CUBIC",
+            Self::Baseline(_) => "Baseline",
             Self::Meetpoint(_) => "Meetpoint",
             Self::Iroh(_) => "iroh",
         }
@@ -49,7 +56,8 @@ pub(super) struct Rig<'a> {
     site: Site,
     far: Host,
     _service: Runtime,
-    _switch: SlowSwitch,
+    bottleneck: Arc<Mutex<Bottleneck>>,
+    _switch: Option<SlowSwitch>,
     lab: Lab,
 }
 
@@ -58,17 +66,23 @@ impl<'a> Rig<'a> {
         let mut lab = Lab::new()?;
         let site = Site::new(&mut lab);
         let far = lab.node(NatKind::Open)?;
+        let algorithm = if matches!(contestant, Contestant::Bbr) { "bbr" } else { "cubic" };
         for (host, device) in lab.public_machines() {
-            shell(host, &format!("ip route replace 20.0.0.0/24 dev {device} congctl cubic"));
+            shell(host, &format!("ip route replace 20.0.0.0/24 dev {device} congctl {algorithm}"));
         }
-        let switch =
-            SlowSwitch::with_bottleneck(&lab, Bottleneck::new(case.line(), site.gateway.addr(), seed))?;
+
+        let bottleneck = Arc::new(Mutex::new(Bottleneck::new(case.line(), seed, Instant::now())));
+        let switch = match case {
+            Case::Lan => None,
+            _ => Some(SlowSwitch::with_bottleneck(&lab, site.gateway.addr(), Arc::clone(&bottleneck))?),
+        };
+
         let service = runtime_on(&far);
         let listener = service.block_on(service.spawn(TcpListener::bind(("0.0.0.0", SERVICE_PORT))))?;
         service.spawn(accept(listener.map_err(HarnessError::io("the service's port"))?));
         let mut processes = Vec::new();
         match case {
-            Case::Proxy => {
+            Case::Proxy | Case::ProxyLoss => {
                 site.filter("drop");
                 processes
                     .push(site.tinyproxy(&format!("ConnectPort {SERVER_PORT}\nConnectPort {SERVICE_PORT}")));
@@ -84,6 +98,7 @@ impl<'a> Rig<'a> {
             site,
             far,
             _service: service,
+            bottleneck,
             _switch: switch,
             lab,
         };
@@ -95,8 +110,8 @@ impl<'a> Rig<'a> {
     fn offer(&mut self) {
         let port = SERVICE_PORT.to_string();
         match self.contestant {
-            Contestant::Tcp => {}
-            Contestant::Meetpoint(program) => {
+            Contestant::Bbr | Contestant::Cubic => {}
+            Contestant::Meetpoint(program) | Contestant::Baseline(program) => {
                 let data = self.site.folder.path().join("data");
                 self.server = Some(Server::start(
                     self.lab.server().command(program),
@@ -128,20 +143,35 @@ impl<'a> Rig<'a> {
         command
     }
 
-    /// Starts a process at the laptop, and waits for the answer to its first byte.
+    /// Returns the percentage of frames that the bottleneck has dropped for exceeding its rate.
+    pub(super) fn overflow_percent(&self) -> f64 {
+        self.bottleneck.lock().unwrap_or_else(PoisonError::into_inner).overflow_percent()
+    }
+
+    /// Starts the contestant's process on the laptop, and waits for the response to its first byte.
     pub(super) fn open(&self, work: u8) -> io::Result<Pipe> {
+        self.open_as(self.contestant, work)
+    }
+
+    /// Like [`Rig::open`], with any contestant that needs no server of its own.
+    pub(super) fn open_as(&self, contestant: &Contestant, work: u8) -> io::Result<Pipe> {
+        let uses_proxy = matches!(self.case, Case::Proxy | Case::ProxyLoss);
         let laptop = &self.site.host;
         let service = format!("{}:{SERVICE_PORT}", self.far.addr());
-        let mut command = match self.contestant {
-            Contestant::Tcp if self.case == Case::Proxy => {
+        let mut command = match contestant {
+            Contestant::Bbr | Contestant::Cubic if uses_proxy => {
                 let target = format!("PROXY:{}:{service},proxyport={PROXY_PORT}", self.site.gateway.addr());
                 self.command(laptop, Path::new("socat"), &["-", &target])
             }
-            Contestant::Tcp => self.command(laptop, Path::new("socat"), &["-", &format!("TCP:{service}")]),
-            Contestant::Meetpoint(program) => self.command(laptop, program, &["pipe", "far:data"]),
+            Contestant::Bbr | Contestant::Cubic => {
+                self.command(laptop, Path::new("socat"), &["-", &format!("TCP:{service}")])
+            }
+            Contestant::Meetpoint(program) | Contestant::Baseline(program) => {
+                self.command(laptop, program, &["pipe", "far:data"])
+            }
             Contestant::Iroh(program) => self.command(laptop, program, &["pipe", &server_addr()]),
         };
-        command.envs((self.case == Case::Proxy).then(|| ("HTTPS_PROXY", self.site.proxy("http://"))));
+        command.envs(uses_proxy.then(|| ("HTTPS_PROXY", self.site.proxy("http://"))));
         let mut pipe = Pipe(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
         pipe.exchange(work)?;
         Ok(pipe)
