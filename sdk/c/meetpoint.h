@@ -112,6 +112,7 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`
  * - Durations in seconds: `start_timeout`, `give_up_after`, `path_loss_timeout`, `linger`,
  *   `datagram_max_age`, `detours`
+ * - Sizes in bytes: `receive_budget`, `receive_budget_per_peer`
  *
  * To specify multiple values for a setting such as `server` or `metadata`, repeat its name. */
 meetpoint_status meetpoint_node_start(const char *const settings[], meetpoint_node **node);

@@ -14,11 +14,13 @@
 //! ([`crate::socket::paths`]). QUIC's connection migration is disabled, so packets from any other
 //! synthetic address are dropped.
 //!
-//! As a consequence, QUIC keeps its congestion window, round-trip estimate and MTU when the path
-//! changes. Since the next path might not support a larger MTU, MTU discovery is enabled only for
-//! connections that start on a path that [supports jumbo frames](crate::socket::jumbo). If such a
-//! connection moves to another path, its large packets may be [fragmented](crate::socket::pieces).
+//! As a consequence, QUIC keeps its round-trip estimate and MTU when the path changes, and only the
+//! [congestion controller](congestion) starts over. Since the next path might not support a larger
+//! MTU, MTU discovery is enabled only for connections that start on a path that [supports jumbo
+//! frames](crate::socket::jumbo). If such a connection moves to another path, its large packets may
+//! be [fragmented](crate::socket::pieces).
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +44,7 @@ use crate::socket::paths::{PathTable, SyntheticAddr};
 
 mod acceptor;
 pub(crate) mod allowlist;
+mod budget;
 mod congestion;
 pub(crate) mod datagrams;
 mod error;
@@ -51,18 +54,22 @@ mod raw_key;
 mod reset;
 pub(crate) mod streams;
 mod watch;
+mod window;
 
 pub(crate) use acceptor::Acceptor;
+pub(crate) use budget::ReceiveLimits;
+use budget::{Budget, INITIAL_WINDOW};
 pub(crate) use congestion::close;
-use error::CLOSE_DONE;
 pub use error::ConnectError;
+use error::{CLOSE_BUSY, CLOSE_DONE, OVER_BUDGET};
 pub(crate) use error::{CLOSE_LOST, DENIED, NOT_PERMITTED, is_turned_away};
 pub use protocols::ProtocolError;
 use protocols::Protocols;
 pub(crate) use protocols::{ACCEPT_QUEUE, Accepted, Accepting};
-pub(crate) use watch::PATH_LOSS_TIMEOUT;
+use watch::PATH_LOSS_TIMEOUT;
 #[cfg(doc)]
 use watch::UNHEARD_TIMEOUT;
+pub(crate) use window::StreamUse;
 
 /// The protocol of `Node::connect` and `Node::accept`.
 pub(crate) const DEFAULT_PROTOCOL: &str = "meetpoint/1";
@@ -125,23 +132,38 @@ const MAX_HANDSHAKES: usize = 64;
 /// Streams of each kind that a peer may have open.
 const MAX_STREAMS: u32 = 256;
 
-/// Bytes a peer may have in flight on one stream: 100 ms at 200 Mbit/s.
-const STREAM_WINDOW_LEN: u32 = 2 << 20;
-
-/// Bytes a peer may have in flight on all streams of a connection, and what a node holds in memory for it. So streams that are not read,
-/// such as paused downloads, hold up no other of their kind. quinn grants more only in steps of an eighth, which is added.
-const RECEIVE_WINDOW_LEN: u32 = MAX_STREAMS * STREAM_WINDOW_LEN / 7 * 8;
+/// The unread bytes that one stream may hold. A larger window is faster on a long path, but fewer
+/// paused streams fit into a peer's [`budget`].
+const SHORT_PATH_STREAM_WINDOW: u32 = 2 << 20;
+const LONG_PATH_STREAM_WINDOW: u32 = 8 << 20;
+/// Up to this round-trip time, the smaller window allows more than 700 Mbit/s.
+const MAX_SHORT_PATH_RTT: Duration = Duration::from_millis(20);
 
 /// A packet counts as lost when a later one is acknowledged and it is this many round trips old, within RACK's range (RFC 8985, section 3.3.2). QUIC's
 /// other rule, three later packets, takes the reordering of mobile and bonded lines for congestion.
 const LOSS_TIME_THRESHOLD: f32 = 1.5;
 const LOSS_PACKET_THRESHOLD: u32 = 256;
 
-/// Bytes that wait to be acknowledged, on all streams of a connection.
-const SEND_WINDOW_LEN: u32 = 8 << 20;
+/// The unacknowledged bytes that a connection may hold in addition to one stream's window, so that
+/// a single transfer does not block writes to other streams.
+const EXTRA_SEND_WINDOW: u32 = 6 << 20;
 
 /// Bytes of unreliable datagrams buffered for one connection; beyond it the oldest are dropped.
 pub(crate) const DATAGRAM_BUFFER_LEN: usize = 1 << 20;
+
+/// The limits that the application can configure.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct QuicLimits {
+    /// How long a connection that has lost its path waits for another one.
+    pub(crate) path_loss_timeout: Duration,
+    pub(crate) receive: ReceiveLimits,
+}
+
+impl Default for QuicLimits {
+    fn default() -> Self {
+        Self { path_loss_timeout: PATH_LOSS_TIMEOUT, receive: ReceiveLimits::default() }
+    }
+}
 
 /// Why QUIC did not start.
 #[derive(Debug, Error)]
@@ -165,19 +187,19 @@ pub(crate) struct Quic {
     paths: Arc<PathTable>,
     identity: Arc<CertifiedKey>,
     protocols: Arc<Protocols>,
+    budget: Arc<Budget>,
     path_loss_timeout: Duration,
     hurry: Arc<Notify>,
 }
 
 impl Quic {
     /// Starts QUIC on `mux` as the node that holds `key`; peers' connections, if they are in `allowlist`, come out of
-    /// the returned acceptor. Until [`Quic::accept`] there are none. A connection that has lost its path waits so long
-    /// for another one.
+    /// the returned acceptor. Until [`Quic::accept`] there are none.
     pub(crate) fn start(
         mux: Arc<Mux>,
         key: &NodeKey,
         allowlist: Arc<PeerAllowlist>,
-        path_loss_timeout: Duration,
+        QuicLimits { path_loss_timeout, receive }: QuicLimits,
     ) -> Result<(Self, Acceptor), EndpointError> {
         let identity = raw_key::certified_key(key)?;
         let paths = Arc::clone(mux.paths());
@@ -191,13 +213,14 @@ impl Quic {
             idle_timeout: watch::idle_timeout(path_loss_timeout),
         };
         // An error of the settings has to be known now, and not when the first protocol is accepted.
-        settings.config(vec![DEFAULT_PROTOCOL.into()], false)?;
+        settings.config(vec![DEFAULT_PROTOCOL.into()], PathProfile::default())?;
         let hurry = Arc::new(Notify::new());
         let runtime = Arc::new(BatchingRuntime { socket: Arc::clone(&mux), hurry: Arc::clone(&hurry) });
         let endpoint = Endpoint::new_with_abstract_socket(config, None, mux, runtime)?;
         let protocols = Arc::new(Protocols::new(endpoint.clone(), settings));
         let acceptor = Acceptor::new(endpoint.clone(), Arc::clone(&paths), allowlist, Arc::clone(&protocols));
-        Ok((Self { endpoint, paths, identity, protocols, path_loss_timeout, hurry }, acceptor))
+        let budget = Arc::new(Budget::new(receive));
+        Ok((Self { endpoint, paths, identity, protocols, budget, path_loss_timeout, hurry }, acceptor))
     }
 
     /// Accepts peers' connections of a protocol, for as long as the result is held.
@@ -268,6 +291,21 @@ impl Quic {
         watch::lost(Arc::clone(&self.paths), peer, connection, self.path_loss_timeout)
     }
 
+    /// Charges a connection to its peer's receive budget, and returns a future that grows its window.
+    pub(crate) fn reserve_window(
+        &self,
+        peer: NodeId,
+        connection: Arc<Connection>,
+        stream_use: StreamUse,
+    ) -> Result<impl Future<Output = Infallible> + Send + use<>, ConnectError> {
+        let Some(reservation) = self.budget.admit(peer) else {
+            connection.close(CLOSE_BUSY, OVER_BUDGET);
+            return Err(ConnectError::OverBudget);
+        };
+
+        Ok(window::tune(connection, reservation, stream_use))
+    }
+
     pub(crate) fn paths(&self) -> &Arc<PathTable> {
         &self.paths
     }
@@ -315,7 +353,7 @@ impl Quic {
         let mut config = ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls)?));
         let idle_timeout =
             liveness.idle_timeout.unwrap_or_else(|| watch::idle_timeout(self.path_loss_timeout));
-        let mut transport = transport_config(idle_timeout, self.paths.is_jumbo(peer));
+        let mut transport = transport_config(idle_timeout, PathProfile::of(&self.paths, peer));
         transport
             .keep_alive_interval(Some(liveness.keep_alive))
             .initial_rtt(rtt.clamp(MIN_INITIAL_RTT, MAX_INITIAL_RTT));
@@ -333,14 +371,14 @@ struct ServerSettings {
 }
 
 impl ServerSettings {
-    fn config(&self, protocols: Vec<Vec<u8>>, is_jumbo: bool) -> Result<ServerConfig, EndpointError> {
+    fn config(&self, protocols: Vec<Vec<u8>>, path: PathProfile) -> Result<ServerConfig, EndpointError> {
         let mut tls = raw_key::server_config(&self.identity, Arc::clone(&self.allowlist))?;
         tls.alpn_protocols = protocols;
         let mut config = ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(tls)?));
         let mut tokens = ValidationTokenConfig::default();
         // QUIC need not validate addresses: only verified ones reach it.
         tokens.sent(0);
-        let mut transport = transport_config(self.idle_timeout, is_jumbo);
+        let mut transport = transport_config(self.idle_timeout, path);
         transport.initial_rtt(ACCEPT_INITIAL_RTT);
         config
             .transport_config(Arc::new(transport))
@@ -351,23 +389,38 @@ impl ServerSettings {
     }
 }
 
+/// The properties of a path that determine the settings of connections that start on it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct PathProfile {
+    is_jumbo: bool,
+    is_short: bool,
+}
+
+impl PathProfile {
+    fn of(paths: &PathTable, peer: &NodeId) -> Self {
+        let is_short = paths.rtt(peer).is_some_and(|rtt| rtt <= MAX_SHORT_PATH_RTT);
+        Self { is_jumbo: paths.is_jumbo(peer), is_short }
+    }
+}
+
 /// The shorter idle timeout of both sides counts (RFC 9000, section 10.1).
-fn transport_config(idle_timeout: Duration, is_jumbo: bool) -> TransportConfig {
+fn transport_config(idle_timeout: Duration, path: PathProfile) -> TransportConfig {
+    let stream_window = if path.is_short { SHORT_PATH_STREAM_WINDOW } else { LONG_PATH_STREAM_WINDOW };
     let mut config = TransportConfig::default();
     let idle_ms = u32::try_from(idle_timeout.as_millis()).unwrap_or(u32::MAX);
     config
         .initial_mtu(BASE_PACKET_LEN)
         .min_mtu(BASE_PACKET_LEN)
-        .mtu_discovery_config(is_jumbo.then(jumbo_discovery))
+        .mtu_discovery_config(path.is_jumbo.then(jumbo_discovery))
         .max_idle_timeout(Some(VarInt::from_u32(idle_ms).into()))
         .congestion_controller_factory(Arc::new(congestion::Factory))
         .time_threshold(LOSS_TIME_THRESHOLD)
         .packet_threshold(LOSS_PACKET_THRESHOLD)
         .max_concurrent_bidi_streams(MAX_STREAMS.into())
         .max_concurrent_uni_streams(MAX_STREAMS.into())
-        .stream_receive_window(STREAM_WINDOW_LEN.into())
-        .receive_window(RECEIVE_WINDOW_LEN.into())
-        .send_window(SEND_WINDOW_LEN.into())
+        .stream_receive_window(stream_window.into())
+        .receive_window(VarInt::from_u64(INITIAL_WINDOW).unwrap_or(VarInt::MAX))
+        .send_window((stream_window + EXTRA_SEND_WINDOW).into())
         .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_LEN))
         .datagram_send_buffer_size(DATAGRAM_BUFFER_LEN);
     config

@@ -238,6 +238,7 @@ fn kind_of(error: &ConnectError) -> io::ErrorKind {
         }
         ConnectError::Handshake(HandshakeError::NoPath) => io::ErrorKind::HostUnreachable,
         ConnectError::Handshake(HandshakeError::TimedOut) => io::ErrorKind::TimedOut,
+        ConnectError::Handshake(HandshakeError::OverBudget) => io::ErrorKind::OutOfMemory,
         ConnectError::NodeEnded | ConnectError::Handshake(HandshakeError::Closing) => {
             io::ErrorKind::NotConnected
         }

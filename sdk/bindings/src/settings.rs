@@ -61,6 +61,8 @@ fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
         "dormant" => builder.dormant(read(name, value)?),
         "path_loss_timeout" => builder.path_loss_timeout(seconds(name, value)?),
         "linger" => builder.linger(seconds(name, value)?),
+        "receive_budget" => builder.receive_budget(read(name, value)?),
+        "receive_budget_per_peer" => builder.receive_budget_per_peer(read(name, value)?),
         "datagram_max_age" => builder.datagram_max_age(seconds(name, value)?),
         "detours" => builder.detours(seconds(name, value)?),
         _ => return Err(Failure::new(Kind::Argument, format_args!("unknown setting {name:?}"))),

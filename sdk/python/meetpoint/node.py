@@ -87,6 +87,8 @@ class Node(Protocol):
         path_loss_timeout: float | None = None,
         linger: float | None = None,
         datagram_max_age: float | None = None,
+        receive_budget: int | None = None,
+        receive_budget_per_peer: int | None = None,
     ) -> None:
         given = {setting: value for setting, value in locals().items() if setting not in ("self", "__class__", "fetch_pass")}
         if fetch_pass is not None and not callable(fetch_pass):

@@ -41,11 +41,11 @@ use super::connection::Connection;
 use super::event::{Event, Events, Peer};
 use super::lifetime::{Connections, State, Supervisor};
 use super::path_info::{PathInfo, PathKind};
-use super::permit::{Direction, allows};
+use super::permit::{Direction, STREAM_PREFIX, allows};
 use super::shared::{PeerUse, Shared};
 use crate::quic::{
     ACCEPT_QUEUE, Accepting, CLOSE_LOST, ConnectError as QuicError, DENIED, Liveness, NOT_PERMITTED,
-    ProtocolError, Quic,
+    ProtocolError, Quic, StreamUse,
 };
 use crate::tasks::{SyncBoxFuture, Tasks};
 use crate::trace::Span;
@@ -447,7 +447,18 @@ impl Dialer {
         let identity = self.shared.identity(&peer).unwrap_or_default();
         let state =
             Arc::new(State::new(Arc::clone(&self.connections), peer, identity, permit, protocol, quic));
-        let lost = Box::pin(self.quic.lost(peer, Arc::clone(&state.quic)));
+
+        let is_dialed = protocol.starts_with(STREAM_PREFIX);
+        let stream_use = if is_dialed { StreamUse::Single } else { StreamUse::Shared };
+        let tuning = self.quic.reserve_window(peer, Arc::clone(&state.quic), stream_use)?;
+        let lost = self.quic.lost(peer, Arc::clone(&state.quic));
+        let lost = Box::pin(async move {
+            tokio::select! {
+                reason = lost => reason,
+                never = tuning => match never {},
+            }
+        });
+
         self.tasks
             .spawn("connection", Supervisor { state: Arc::clone(&state), path: in_use, direction }.run(lost));
         Ok(Connection::new(self.id, state, path, Arc::clone(self.quic.paths())))

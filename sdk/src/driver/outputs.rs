@@ -204,6 +204,7 @@ impl Driver {
         };
         self.parts.mux.punch_sockets().carry(path.pair.remote, extra);
         self.accept_from(peer, path.pair);
+        self.parts.mux.paths().set_rtt(&peer, path.rtt);
         // Publish the path before the route: a connection that the route wakes reads it at once.
         let name = self.parts.agent.peer_name(&peer).map(ToString::to_string);
         let capabilities = self.parts.agent.peer_capabilities(&peer).iter().map(ToString::to_string);

@@ -33,7 +33,7 @@ use crate::driver::{Driver, Parts, Stage};
 use crate::key::NodeKey;
 use crate::network::egress::{Egress, ProxySetting};
 use crate::quic::allowlist::PeerAllowlist;
-use crate::quic::{DEFAULT_PROTOCOL, PATH_LOSS_TIMEOUT, Quic};
+use crate::quic::{DEFAULT_PROTOCOL, Quic, QuicLimits, ReceiveLimits};
 use crate::server::secret_trust::SecretTrust;
 use crate::server::stream::OpenError;
 use crate::server::tls::Pins;
@@ -136,7 +136,7 @@ pub struct Builder {
     waits_for_portal: bool,
     is_relay_only: bool,
     allows_dormancy: bool,
-    path_loss_timeout: Duration,
+    quic: QuicLimits,
     connections: lifetime::Settings,
     detours: Option<Duration>,
     renamable: bool,
@@ -186,7 +186,7 @@ impl Default for Builder {
             waits_for_portal: false,
             is_relay_only: false,
             allows_dormancy: false,
-            path_loss_timeout: PATH_LOSS_TIMEOUT,
+            quic: QuicLimits::default(),
             connections: lifetime::Settings::default(),
             detours: None,
             renamable: false,
@@ -844,7 +844,7 @@ impl Builder {
     /// # }
     /// ```
     pub fn path_loss_timeout(mut self, timeout: Duration) -> Self {
-        self.path_loss_timeout = timeout.min(MAX_WAIT);
+        self.quic.path_loss_timeout = timeout.min(MAX_WAIT);
         self
     }
 
@@ -880,6 +880,46 @@ impl Builder {
     /// [`Connection::close_gracefully`]: crate::Connection::close_gracefully
     pub fn linger(mut self, limit: Duration) -> Self {
         self.connections.linger = limit.min(MAX_WAIT);
+        self
+    }
+
+    /// Limits the memory for stream data that the application has not read yet, across all peers.
+    ///
+    /// The default is 512 MiB, and the minimum is 1 MiB. Each connection reserves 40 KiB, and more
+    /// when its peer needs it to send faster. The memory returns to the budget when the connection
+    /// and its streams have been dropped. As the budget fills up, further connections get less of it
+    /// and are slower. If it is exhausted, new connections fail with [`HandshakeError::OverBudget`].
+    ///
+    /// One peer can use less than a third of the budget for large transfers. See also
+    /// [`Builder::receive_budget_per_peer`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = meetpoint::Node::builder("https://rendezvous.example:8080")
+    ///     .name("sensor")
+    ///     .join_token(token)
+    ///     .receive_budget(32 << 20)
+    ///     .receive_budget_per_peer(8 << 20)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`HandshakeError::OverBudget`]: crate::HandshakeError::OverBudget
+    pub fn receive_budget(mut self, bytes: u64) -> Self {
+        self.quic.receive.total = bytes.max(ReceiveLimits::MIN);
+        self
+    }
+
+    /// Limits the part of the [receive budget](Builder::receive_budget) that one peer can use.
+    ///
+    /// The default is 128 MiB, and the minimum is 1 MiB. The limit covers all connections with that
+    /// peer. A peer that reaches it must wait until the application reads some of its data.
+    pub fn receive_budget_per_peer(mut self, bytes: u64) -> Self {
+        self.quic.receive.per_peer = bytes.max(ReceiveLimits::MIN);
         self
     }
 
@@ -1096,8 +1136,7 @@ impl Builder {
         let (mux, stun) = bind(&key, self.bind_addr(), sealed, &egress).map_err(|e| io(&e))?;
         let allowlist = Arc::new(PeerAllowlist::default());
         let (quic, acceptor) =
-            Quic::start(Arc::clone(&mux), &key, Arc::clone(&allowlist), self.path_loss_timeout)
-                .map_err(|e| io(&e))?;
+            Quic::start(Arc::clone(&mux), &key, Arc::clone(&allowlist), self.quic).map_err(|e| io(&e))?;
         let trust = (pins, SecretTrust::new(cluster.clone(), &secrets));
         let pool = Pool::new(servers, trust, self.insecure_http, Arc::clone(&egress));
         let config = Config {

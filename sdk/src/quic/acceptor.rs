@@ -13,7 +13,7 @@ use super::allowlist::PeerAllowlist;
 use super::error::CLOSE_WRONG_PATH;
 use super::protocols::Protocols;
 use super::raw_key;
-use super::{HANDSHAKE_TIMEOUT, MAX_HANDSHAKES};
+use super::{HANDSHAKE_TIMEOUT, MAX_HANDSHAKES, PathProfile};
 use crate::socket::batch::with_spawned_task;
 use crate::socket::paths::PathTable;
 
@@ -83,7 +83,7 @@ impl Acceptor {
     fn begin(&mut self, incoming: Incoming) {
         match self.paths.peer_at(incoming.remote_address()) {
             Some(peer) if self.allowlist.contains(&peer) && !self.protocols.is_stopped() => {
-                let config = self.paths.is_jumbo(&peer).then(|| self.protocols.jumbo_config()).flatten();
+                let config = self.protocols.config_for(PathProfile::of(&self.paths, &peer));
                 self.handshakes.spawn(handshake(incoming, peer, config));
             }
             _ => {

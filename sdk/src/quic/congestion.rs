@@ -1,20 +1,30 @@
-//! Congestion control that lets a connection resume immediately on a new path.
+//! Congestion control for links with random loss, and for paths that change.
+//!
+//! The controller is quinn's CUBIC with these changes:
+//!
+//! * It ignores losses that are [probably random](loss_cause).
+//! * It uses a less aggressive [`slow_start`].
+//! * It starts over when the connection moves to a different path (RFC 9000, section 9.4).
+//! * It lets a connection resume immediately after an outage.
 //!
 //! When a path fails during a transfer, the congestion window is full of packets that will never be
 //! acknowledged. QUIC then sends nothing until its probe timeout fires, and that timeout keeps
-//! doubling during the outage. To avoid this wait, the controller lets a few extra packets through
-//! as soon as a new path is available. The extra allowance ends once one of those packets is
-//! acknowledged. [`stale_rtt`] compensates for acknowledgments that were delayed by the outage.
-//!
-//! In all other respects, the controller is CUBIC with a less aggressive [`slow_start`].
+//! doubling during the outage. To avoid this wait, a new path opens the window for a few packets,
+//! until one of them is acknowledged. [`stale_rtt`] compensates for acknowledgments that were
+//! delayed by the outage.
 
+#[cfg(test)]
+mod link_tests;
 mod loss;
+mod loss_cause;
+#[cfg(test)]
+mod simulation;
 mod slow_start;
 mod stale_rtt;
 
 use std::any::Any;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use quinn::congestion::{Controller, ControllerFactory, ControllerMetrics, CubicConfig};
@@ -24,6 +34,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::socket::jumbo::BASE_PACKET_LEN;
 use loss::LossMeter;
+use loss_cause::LossClassifier;
 use slow_start::SlowStart;
 use stale_rtt::StaleRtt;
 
@@ -43,17 +54,22 @@ pub(super) struct Factory;
 
 impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        let cubic = Arc::new(CubicConfig::default()).build(now, current_mtu.max(GROWTH_UNIT));
-        Box::new(Reopening {
-            cubic,
+        Box::new(PathController {
+            cubic: new_cubic(now, current_mtu),
+            path_start: now,
             min_window: 0,
             in_flight: 0,
             loss: LossMeter::default(),
+            classifier: LossClassifier::default(),
             slow_start: Some(SlowStart::default()),
             stale_rtt: StaleRtt::default(),
             signals: Arc::default(),
         })
     }
+}
+
+fn new_cubic(now: Instant, mtu: u16) -> Box<dyn Controller> {
+    Arc::new(CubicConfig::default()).build(now, mtu.max(GROWTH_UNIT))
 }
 
 /// The state that a connection's controller shares with the node. quinn has no other report of single packets.
@@ -63,15 +79,28 @@ pub(super) struct Signals {
     extra_window: AtomicU64,
     is_rtt_inflated: AtomicBool,
     is_closing: AtomicBool,
+    is_path_new: AtomicBool,
     sent: Notify,
+    activity: Notify,
     heavy_loss: Notify,
     acknowledged: watch::Sender<Option<Instant>>,
+    attachment: OnceLock<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Signals {
     pub(super) fn of(connection: &Connection) -> Arc<Self> {
-        let controller = connection.congestion_state().into_any().downcast::<Reopening>();
+        let controller = connection.congestion_state().into_any().downcast::<PathController>();
         controller.expect("all connections have this controller").signals
+    }
+
+    /// Keeps `value` until quinn frees the connection, which owns the controller.
+    pub(super) fn keep_alive(&self, value: Arc<impl Any + Send + Sync>) {
+        self.attachment.get_or_init(|| value);
+    }
+
+    /// Makes the controller forget what it has learned about the previous path.
+    pub(super) fn reset_for_new_path(&self) {
+        self.is_path_new.store(true, Relaxed);
     }
 
     /// Lets a few packets out over a path that has just changed.
@@ -94,6 +123,11 @@ impl Signals {
         self.sent.notified().await;
     }
 
+    /// Like [`Signals::sent`], for a second task.
+    pub(super) async fn activity(&self) {
+        self.activity.notified().await;
+    }
+
     /// Waits until much of the data has been lost for seconds. For one task only.
     pub(super) async fn heavy_loss(&self) {
         self.heavy_loss.notified().await;
@@ -111,22 +145,42 @@ pub(crate) fn close(connection: &Connection, code: VarInt, reason: &str) {
     connection.close(code, reason.as_bytes());
 }
 
-struct Reopening {
+struct PathController {
     cubic: Box<dyn Controller>,
+    /// Packets that were sent before this time say nothing about the current path.
+    path_start: Instant,
     min_window: u64,
     /// An upper bound for the bytes in flight, which exceed the window if a loss has reduced it.
     in_flight: u64,
     loss: LossMeter,
-    /// `None` after the first loss.
+    classifier: LossClassifier,
+    /// `None` after the first congestion event.
     slow_start: Option<SlowStart>,
     stale_rtt: StaleRtt,
     /// Shared with the copies that [`Connection::congestion_state`] gives.
     signals: Arc<Signals>,
 }
 
-impl Controller for Reopening {
+impl PathController {
+    fn reset(&mut self, now: Instant) {
+        self.in_flight = self.in_flight.max(self.cubic.window());
+
+        self.cubic = new_cubic(now, BASE_PACKET_LEN);
+        self.path_start = now;
+        self.min_window = 0;
+        self.classifier = LossClassifier::default();
+        self.slow_start = Some(SlowStart::default());
+    }
+}
+
+impl Controller for PathController {
     fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
+        if self.signals.is_path_new.swap(false, Relaxed) {
+            self.reset(now);
+        }
+
         self.signals.sent.notify_one();
+        self.signals.activity.notify_one();
         self.cubic.on_sent(now, bytes, last_packet_number);
     }
 
@@ -140,6 +194,11 @@ impl Controller for Reopening {
         if !self.signals.acknowledged.is_closed() {
             self.signals.acknowledged.send_modify(|newest| *newest = Some(sent).max(*newest));
         }
+        if sent < self.path_start {
+            return;
+        }
+
+        self.classifier.on_ack(now, sent, bytes);
         let is_paused =
             self.slow_start.as_mut().is_some_and(|slow_start| slow_start.is_paused(now, now - sent));
         self.cubic.on_ack(now, sent, bytes, app_limited || is_paused, rtt);
@@ -159,9 +218,19 @@ impl Controller for Reopening {
         // A timer can declare a loss after the last acknowledgement, when the window is full again.
         self.in_flight = self.in_flight.max(self.cubic.window());
 
-        self.min_window = 0;
-        self.slow_start = None;
         self.loss.lost += lost_bytes;
+        if sent < self.path_start {
+            return;
+        }
+
+        self.min_window = 0;
+        // Without lost bytes, the event is an explicit congestion notification.
+        let is_random = lost_bytes > 0 && self.classifier.on_loss(lost_bytes, self.cubic.window());
+        if is_random && !is_persistent {
+            return;
+        }
+
+        self.slow_start = None;
         self.cubic.on_congestion_event(now, sent, is_persistent, lost_bytes);
     }
 
@@ -210,7 +279,7 @@ mod tests {
         controller.on_end_acks(now, IN_FLIGHT, false, Some(1));
         controller.on_congestion_event(now, now, false, 1);
         assert!(controller.window() < IN_FLIGHT);
-        controller.clone_box().into_any().downcast::<Reopening>().unwrap().signals.reopen();
+        controller.clone_box().into_any().downcast::<PathController>().unwrap().signals.reopen();
         assert_eq!(controller.window(), IN_FLIGHT + REOPENED_BYTES);
     }
 
@@ -224,7 +293,7 @@ mod tests {
         controller.on_congestion_event(now, now, false, 1);
         assert!(controller.window() < filled);
 
-        controller.clone_box().into_any().downcast::<Reopening>().unwrap().signals.reopen();
+        controller.clone_box().into_any().downcast::<PathController>().unwrap().signals.reopen();
         assert_eq!(controller.window(), filled + REOPENED_BYTES);
     }
 

@@ -23,6 +23,8 @@ pub(super) const CLOSE_NOT_ACCEPTED: VarInt = VarInt::from_u32(4);
 /// The reasons for [`CLOSE_BUSY`] and [`CLOSE_NOT_ACCEPTED`]. Applications may use the same codes.
 pub(super) const BUSY: &[u8] = b"this node does not take connections so fast";
 pub(super) const NOT_ACCEPTED: &[u8] = b"this node does not accept the protocol any more";
+/// A second reason for [`CLOSE_BUSY`].
+pub(super) const OVER_BUDGET: &[u8] = b"the receive budget has no room for another connection";
 
 /// The reason for closing an open connection that the rules no longer allow.
 pub(crate) const DENIED: &str = "the server no longer permits this connection";
@@ -31,7 +33,7 @@ pub(crate) const NOT_PERMITTED: &[u8] = b"no access rule allows this connection"
 
 /// Whether the peer closed a connection before its application got it. The peer's QUIC may have acknowledged data all the same.
 pub(crate) fn is_turned_away(error: &ConnectionError) -> bool {
-    matches!(error, ConnectionError::ApplicationClosed(close) if [BUSY, NOT_ACCEPTED, NOT_PERMITTED].contains(&&*close.reason))
+    matches!(error, ConnectionError::ApplicationClosed(close) if [BUSY, OVER_BUDGET, NOT_ACCEPTED, NOT_PERMITTED].contains(&&*close.reason))
 }
 
 /// An error that occurred during the QUIC handshake with a peer.
@@ -63,6 +65,14 @@ pub enum ConnectError {
     /// The connection was lost for another reason, which the inner error describes.
     #[error("connection lost: {0}")]
     Lost(ConnectionError),
+    /// The node's receive budget has no room for another connection to this peer.
+    ///
+    /// See [`Builder::receive_budget`](crate::Builder::receive_budget).
+    #[error(
+        "the receive budget has no room for another connection; drop unused connections, or raise \
+         `receive_budget` and `receive_budget_per_peer`"
+    )]
+    OverBudget,
 }
 
 impl From<ConnectionError> for ConnectError {

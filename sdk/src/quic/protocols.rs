@@ -15,8 +15,8 @@ use quinn::{Connection, Endpoint, ServerConfig};
 use thiserror::Error;
 use tokio::sync::mpsc;
 
-use super::ServerSettings;
 use super::error::{BUSY, CLOSE_BUSY, CLOSE_NOT_ACCEPTED, NOT_ACCEPTED};
+use super::{PathProfile, ServerSettings};
 
 /// Protocols that one node accepts at a time, those of its own included. A name has to be found in each handshake.
 const MAX_PROTOCOLS: usize = 32;
@@ -111,18 +111,22 @@ impl Protocols {
         if queues.is_empty() {
             return self.endpoint.set_server_config(None);
         }
-        match self.settings.config(queues.keys().cloned().collect(), false) {
+        match self.settings.config(queues.keys().cloned().collect(), PathProfile::default()) {
             Ok(config) => self.endpoint.set_server_config(Some(config)),
             // These settings worked at the endpoint's start, so this is a bug.
             Err(error) => tracing::error!(%error, "failed to update accepted protocols"),
         }
     }
 
-    /// The settings for a handshake on a jumbo path.
-    pub(super) fn jumbo_config(&self) -> Option<ServerConfig> {
+    /// Returns the settings for a handshake on this kind of path, or `None` if the endpoint's apply.
+    pub(super) fn config_for(&self, path: PathProfile) -> Option<ServerConfig> {
+        if path == PathProfile::default() {
+            return None;
+        }
+
         let protocols: Vec<_> = self.queues.lock().keys().cloned().collect();
         // Without a name, TLS would take any protocol.
-        (!protocols.is_empty()).then(|| self.settings.config(protocols, true).ok())?
+        (!protocols.is_empty()).then(|| self.settings.config(protocols, path).ok())?
     }
 
     /// Puts a connection into its protocol's queue.

@@ -14,6 +14,7 @@ use crate::socket::demux::StunDatagram;
 use crate::socket::mux::{BindAddrs, SocketStats};
 
 mod admission;
+mod budget;
 mod datagrams;
 #[cfg(target_os = "linux")]
 mod jumbo;
@@ -32,6 +33,17 @@ impl Quic {
         AbortOnDropHandle::new(tokio::spawn(
             async move { connection.close(CLOSE_LOST, lost.await.as_bytes()) },
         ))
+    }
+
+    /// Grows the receive window of a connection for as long as the result is held.
+    fn tune(
+        &self,
+        peer: NodeId,
+        connection: &Connection,
+        stream_use: StreamUse,
+    ) -> AbortOnDropHandle<Infallible> {
+        let tuning = self.reserve_window(peer, Arc::new(connection.clone()), stream_use).unwrap();
+        AbortOnDropHandle::new(tokio::spawn(tuning))
     }
 
     async fn connect_by_default(&self, peer: &NodeId, rtt: Duration) -> Result<Connection, ConnectError> {
@@ -64,8 +76,8 @@ impl Node {
         let key = NodeKey::from_secret(&[secret; 32]);
         let (mux, stun) = Mux::bind(addrs, &key.id(), Arc::default(), Arc::default()).unwrap();
         let allowlist = Arc::<PeerAllowlist>::default();
-        let (quic, acceptor) =
-            Quic::start(Arc::clone(&mux), &key, Arc::clone(&allowlist), path_loss_timeout).unwrap();
+        let limits = QuicLimits { path_loss_timeout, ..QuicLimits::default() };
+        let (quic, acceptor) = Quic::start(Arc::clone(&mux), &key, Arc::clone(&allowlist), limits).unwrap();
         let accepting = quic.accept(DEFAULT_PROTOCOL.as_bytes()).unwrap();
         Self { id: key.id(), mux, allowlist, quic, acceptor, stun, _accepting: accepting }
     }
@@ -167,8 +179,11 @@ async fn check_echo(addrs: BindAddrs) {
     introduce(&a, &b);
     let (ab, ba) = connect(&a, &mut b).await;
     assert_eq!((raw_key::peer_of(&ab), raw_key::peer_of(&ba)), (Some(b.id), Some(a.id)));
+    let _tuning = [a.quic.tune(b.id, &ab, StreamUse::Shared), b.quic.tune(a.id, &ba, StreamUse::Shared)];
     let data = pattern(4 << 20);
-    tokio::join!(echo_between(&ab, &ba, &data, |_| ()), echo_between(&ba, &ab, &data, |_| ()));
+    let both_ways =
+        async { tokio::join!(echo_between(&ab, &ba, &data, |_| ()), echo_between(&ba, &ab, &data, |_| ())) };
+    timeout(TEST_TIMEOUT, both_ways).await.unwrap();
     datagrams_between(&ab, &ba).await;
     datagrams_between(&ba, &ab).await;
 
@@ -195,35 +210,4 @@ async fn four_mebibytes_and_datagrams_both_ways_by_ipv6() {
         return;
     }
     check_echo(BindAddrs { v4: SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0), v6: Some(v6) }).await;
-}
-
-/// Such as films in a browser, beside a shell.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn streams_that_are_not_read_hold_up_no_others() {
-    let (a, mut b) = (Node::new(1), Node::new(2));
-    introduce(&a, &b);
-    let (ab, ba) = connect(&a, &mut b).await;
-    let film = vec![7; STREAM_WINDOW_LEN as usize];
-    let mut paused = Vec::new();
-    for _ in 0..12 {
-        let mut send = ab.open_uni().await.unwrap();
-        timeout(TEST_TIMEOUT, send.write_all(&film)).await.unwrap().unwrap();
-        paused.push((send, ba.accept_uni().await.unwrap()));
-    }
-    let echoed = echo_between(&ab, &ba, b"a key", |_| ());
-    timeout(TEST_TIMEOUT, echoed).await.expect("it does not wait for the films");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn streams_that_are_not_read_hold_up_no_other() {
-    let a = Node::new(1);
-    let mut b = Node::new(2);
-    introduce(&a, &b);
-    let (ab, ba) = connect(&a, &mut b).await;
-    let window = bytes::Bytes::from(vec![7; STREAM_WINDOW_LEN as usize]);
-    for _ in 0..40 {
-        let mut paused = ab.open_uni().await.unwrap();
-        timeout(TEST_TIMEOUT, paused.write_chunk(window.clone())).await.unwrap().unwrap();
-    }
-    timeout(TEST_TIMEOUT, echo_between(&ab, &ba, b"a key", |_| ())).await.unwrap();
 }

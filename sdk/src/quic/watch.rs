@@ -78,8 +78,15 @@ async fn follow(
     connection: &Connection,
     mut route: Option<Route>,
 ) -> Infallible {
+    let mut last_used = route;
     route = paths.wait_for_route_change(peer, route).await;
     loop {
+        if let Some(new) = route
+            && last_used.replace(new).is_some_and(|old| !is_same_path(old, new))
+        {
+            Signals::of(connection).reset_for_new_path();
+        }
+
         let resuming = async {
             if route.is_some() {
                 resume(connection).await;
@@ -90,6 +97,15 @@ async fn follow(
             never = resuming => match never {},
             route = paths.wait_for_route_change(peer, route) => route,
         };
+    }
+}
+
+/// Returns whether two routes use the same links. A new port usually means that a NAT has changed
+/// its mapping (RFC 9000, section 9.4).
+fn is_same_path(old: Route, new: Route) -> bool {
+    match (old, new) {
+        (Route::Direct(old), Route::Direct(new)) => old.ip() == new.ip(),
+        _ => old == new,
     }
 }
 

@@ -124,6 +124,8 @@ struct Peer {
     route: Option<Route>,
     /// Whether the route may carry [jumbo packets](jumbo).
     is_jumbo: bool,
+    /// The round-trip time of the route, as measured by connectivity checks.
+    rtt: Option<Duration>,
     /// The departure reported by the server. `None` if the peer is online or merely unresponsive.
     departure: Option<Departure>,
     /// The validated pairs, most recent first. Each is a key in `Table::sources`.
@@ -144,6 +146,7 @@ impl Peer {
             id,
             route: None,
             is_jumbo: false,
+            rtt: None,
             departure: None,
             remotes: VecDeque::new(),
             sent: AtomicU64::new(0),
@@ -316,6 +319,18 @@ impl PathTable {
     /// Returns whether the route to `peer` may carry [jumbo packets](jumbo).
     pub(crate) fn is_jumbo(&self, peer: &NodeId) -> bool {
         self.table.read().peers.get(&SyntheticAddr::of(peer)).is_some_and(|peer| peer.is_jumbo)
+    }
+
+    /// Records the round-trip time of the route to `peer`.
+    pub(crate) fn set_rtt(&self, peer: &NodeId, rtt: Duration) {
+        if let Some(peer) = self.table.write().peers.get_mut(&SyntheticAddr::of(peer)) {
+            peer.rtt = Some(rtt);
+        }
+    }
+
+    /// Returns the round-trip time of the route to `peer`, if it has been measured.
+    pub(crate) fn rtt(&self, peer: &NodeId) -> Option<Duration> {
+        self.table.read().peers.get(&SyntheticAddr::of(peer))?.rtt
     }
 
     /// Returns the peer with this synthetic address.

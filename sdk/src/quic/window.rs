@@ -1,0 +1,185 @@
+//! Grows a connection's receive window on demand, within the node's [budget](super::budget).
+//!
+//! quinn fixes the window of each stream when a connection is created, so streams get a large one,
+//! and memory is controlled by the window of the whole connection. That window starts small and
+//! doubles when the peer reports that it is blocked by it (RFC 9000, section 19.12).
+//!
+//! A connection with a single stream behaves like TCP: beyond the size of a socket buffer, its window
+//! grows only while the application is reading and data arrives quickly. If streams share the
+//! connection, the window must also grow while nothing is read, because one paused stream would
+//! otherwise block all the others.
+//!
+//! quinn does not report reads, but it sends a `MAX_DATA` frame whenever the application has read an
+//! eighth of the window. The frame counters are therefore enough to follow both sides.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quinn::{Connection, VarInt};
+use tokio::time::{sleep, timeout};
+
+use super::budget::{INITIAL_WINDOW, Priority, Reservation};
+use super::congestion::Signals;
+
+/// The window of a busy connection is reviewed four times per round trip, within these bounds.
+const MIN_REVIEW_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_REVIEW_INTERVAL: Duration = Duration::from_millis(25);
+/// How often a connection whose window could not grow checks whether memory has become free.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The shortest period over which the arrival rate is measured, to allow for scheduling delays.
+const MIN_PERIOD: Duration = Duration::from_millis(10);
+
+/// The window that a single stream can get without being read. As with TCP, programs rely on being
+/// able to write a few megabytes before the peer starts to read.
+pub(super) const MAX_UNREAD_WINDOW: u64 = 64 * INITIAL_WINDOW;
+
+/// How the application uses a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StreamUse {
+    /// The peer sends on only one stream.
+    Single,
+    /// The peer may send on any number of streams.
+    Shared,
+}
+
+/// Returns a future that grows the window of `connection` for as long as it is polled.
+pub(super) fn tune(
+    connection: Arc<Connection>,
+    reservation: Reservation,
+    stream_use: StreamUse,
+) -> impl Future<Output = Infallible> + Send {
+    let signals = Signals::of(&connection);
+    let reservation = Arc::new(Mutex::new(reservation));
+    // Received data stays readable after the connection has closed, until its last stream is dropped.
+    signals.keep_alive(Arc::clone(&reservation));
+
+    async move {
+        let mut demand = Demand::new(Instant::now(), stream_use);
+        loop {
+            let rtt = connection.rtt();
+            let window = reservation.lock().window();
+            let need = demand.review(Instant::now(), Counters::of(&connection), window, rtt);
+
+            let has_grown = need.is_some_and(|priority| reservation.lock().grow(priority));
+            if has_grown {
+                let window = VarInt::from_u64(reservation.lock().window()).unwrap_or(VarInt::MAX);
+                demand.on_growth(Instant::now(), Counters::of(&connection));
+                connection.set_receive_window(window);
+            }
+
+            // The node acknowledges each of the peer's reports, so an idle connection needs no timer.
+            sleep((rtt / 4).clamp(MIN_REVIEW_INTERVAL, MAX_REVIEW_INTERVAL)).await;
+            if need.is_some() && !has_grown {
+                let _ = timeout(RETRY_INTERVAL, signals.activity()).await;
+            } else {
+                signals.activity().await;
+            }
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Counters {
+    /// The `DATA_BLOCKED` frames that the peer has sent.
+    blocked_reports: u64,
+    /// The `MAX_DATA` frames that this node has sent.
+    window_updates: u64,
+    received_bytes: u64,
+}
+
+impl Counters {
+    fn of(connection: &Connection) -> Self {
+        let stats = connection.stats();
+        Self {
+            blocked_reports: stats.frame_rx.data_blocked,
+            window_updates: stats.frame_tx.max_data,
+            received_bytes: stats.udp_rx.bytes,
+        }
+    }
+}
+
+/// Decides whether a connection needs a larger window.
+#[derive(Debug)]
+struct Demand {
+    stream_use: StreamUse,
+    /// The counters at the last growth, including the window update that announced it.
+    at_growth: Counters,
+    period_start: Instant,
+    at_period_start: Counters,
+}
+
+impl Demand {
+    fn new(now: Instant, stream_use: StreamUse) -> Self {
+        let zero = Counters::default();
+        Self { stream_use, at_growth: zero, period_start: now, at_period_start: zero }
+    }
+
+    fn review(&mut self, now: Instant, counters: Counters, window: u64, rtt: Duration) -> Option<Priority> {
+        let is_blocked = counters.blocked_reports > self.at_growth.blocked_reports;
+        let is_reading = counters.window_updates > self.at_period_start.window_updates;
+        let is_fast = counters.received_bytes - self.at_period_start.received_bytes >= window / 2;
+
+        if now >= self.period_start + MIN_PERIOD.max(2 * rtt) {
+            self.period_start = now;
+            self.at_period_start = counters;
+        }
+
+        if !is_blocked {
+            None
+        } else if self.stream_use == StreamUse::Shared || (is_reading && is_fast) {
+            Some(Priority::High)
+        } else {
+            (window < MAX_UNREAD_WINDOW).then_some(Priority::Low)
+        }
+    }
+
+    fn on_growth(&mut self, now: Instant, counters: Counters) {
+        self.at_growth = Counters { window_updates: counters.window_updates + 1, ..counters };
+        self.period_start = now;
+        self.at_period_start = self.at_growth;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WINDOW: u64 = MAX_UNREAD_WINDOW;
+    const RTT: Duration = Duration::from_millis(50);
+
+    /// Returns whether the window should grow at any time during ten round trips, each of which adds
+    /// `step` to the counters.
+    fn grows(stream_use: StreamUse, step: Counters) -> bool {
+        let start = Instant::now();
+        let mut demand = Demand::new(start, stream_use);
+
+        (1..=10).any(|round: u32| {
+            let counters = Counters {
+                blocked_reports: step.blocked_reports * u64::from(round),
+                window_updates: step.window_updates * u64::from(round),
+                received_bytes: step.received_bytes * u64::from(round),
+            };
+            demand.review(start + RTT * round, counters, WINDOW, RTT).is_some()
+        })
+    }
+
+    #[test]
+    fn a_single_stream_gets_a_larger_window_only_if_it_is_read_quickly() {
+        let fast = Counters { blocked_reports: 1, window_updates: 8, received_bytes: WINDOW };
+
+        assert!(grows(StreamUse::Single, fast));
+        assert!(!grows(StreamUse::Single, Counters { window_updates: 0, ..fast }));
+        assert!(!grows(StreamUse::Single, Counters { received_bytes: WINDOW / 8, ..fast }));
+        assert!(!grows(StreamUse::Single, Counters { blocked_reports: 0, ..fast }));
+    }
+
+    #[test]
+    fn shared_streams_get_a_larger_window_whenever_the_peer_is_blocked() {
+        let paused = Counters { blocked_reports: 1, ..Counters::default() };
+
+        assert!(grows(StreamUse::Shared, paused));
+        assert!(!grows(StreamUse::Shared, Counters { blocked_reports: 0, received_bytes: WINDOW, ..paused }));
+    }
+}
