@@ -3,7 +3,8 @@
 //! `meetpoint up` offers ports and Unix sockets under names, and other commands connect to them
 //! over the paths between the nodes. The modules form these groups, from the bottom up:
 //!
-//! * The protocol: `wire` contains the messages, `stream` frames the data, and `splice` copies it.
+//! * The protocol: `wire` contains the messages, `stream` frames the data, `credit` limits how much
+//!   of it is unread, and `splice` copies it.
 //! * The offering side: `offer_table` contains the offers and their access rules, and `answer`
 //!   serves other nodes. `files`, `udp`, `internet` and `publish` add further kinds of offers.
 //! * The connecting side: `connections` opens streams, `serve_port` forwards a local port, and
@@ -17,6 +18,7 @@ mod answer;
 mod chunks;
 mod connections;
 mod control_socket;
+mod credit;
 mod files;
 mod forward;
 mod in_order;

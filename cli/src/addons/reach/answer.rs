@@ -9,6 +9,7 @@ use tokio::io::AsyncWrite;
 use tokio::time::timeout;
 use tokio_util::io::SyncIoBridge;
 
+use super::credit::OfferConnection;
 use super::files::TransferMode;
 use super::in_order::InOrder;
 use super::internet::exit;
@@ -29,13 +30,14 @@ pub(super) async fn serve_user(
     framing: Framing,
 ) {
     let user = OfferUser::from(&connection);
+    let offers = OfferConnection::new(connection, framing);
     let serve = async |stream| {
-        if let Err(error) = answer(&table, &node, &user, Stream::new(framing, stream)).await {
+        if let Err(error) = answer(&table, &node, &user, offers.stream(stream)).await {
             tracing::debug!(peer = user.name, %error, "connection to offered service failed");
         }
     };
     let mut uses = InOrder::new();
-    while let Ok(stream) = uses.until(connection.accept_bi()).await {
+    while let Ok(stream) = uses.until(offers.connection().accept_bi()).await {
         uses.add(serve(stream));
     }
 }

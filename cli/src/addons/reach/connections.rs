@@ -11,6 +11,7 @@ use meetpoint::{
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use super::credit::OfferConnection;
 use super::own::OwnOffers;
 use super::stream::{Framing, Stream};
 use super::wire::{self, Ask};
@@ -47,7 +48,7 @@ impl WaitFor {
 }
 
 /// Connections to one node: a further one for each 256 streams. A program that waits for the node does not delay others.
-type ToNode = Arc<Mutex<Vec<(Connection, Framing)>>>;
+type ToNode = Arc<Mutex<Vec<OfferConnection>>>;
 
 pub(super) struct Connections {
     pub(super) streams: Protocol,
@@ -110,17 +111,19 @@ impl Connections {
             nodes.entry(node.to_owned()).or_default().clone()
         };
         let mut to_node = to_node.lock().await;
-        to_node.retain(|(connection, _)| connection.close_reason().is_none());
-        for (connection, framing) in to_node.iter().filter(|(connection, _)| connection.has_path()) {
+        to_node.retain(|offers| offers.connection().close_reason().is_none());
+        for offers in to_node.iter().filter(|offers| offers.connection().has_path()) {
             // Opening would wait if the connection has as many streams as the node allows.
-            if let Some(Ok(streams)) = connection.open_bi().now_or_never() {
-                return Ok(Stream::new(*framing, streams));
+            if let Some(Ok(streams)) = offers.connection().open_bi().now_or_never() {
+                return Ok(offers.stream(streams));
             }
         }
+
         let (connection, framing) = self.connect(node, wait_for).await?;
-        let streams = connection.open_bi().await?;
-        to_node.push((connection, framing));
-        Ok(Stream::new(framing, streams))
+        let offers = OfferConnection::new(connection, framing);
+        let stream = offers.stream(offers.connection().open_bi().await?);
+        to_node.push(offers);
+        Ok(stream)
     }
 
     async fn connect(&self, node: &str, wait_for: WaitFor) -> io::Result<(Connection, Framing)> {
@@ -170,7 +173,7 @@ impl Connections {
     fn forget(&self, peer: NodeId) {
         let is_to = |to_node: &ToNode| {
             let to_node = to_node.try_lock();
-            to_node.is_ok_and(|to_node| to_node.iter().any(|(connection, _)| connection.peer() == peer))
+            to_node.is_ok_and(|to_node| to_node.iter().any(|offers| offers.connection().peer() == peer))
         };
         self.nodes.lock().retain(|_, to_node| !is_to(to_node));
     }

@@ -204,7 +204,7 @@ fn hundreds_of_connections_are_open_at_a_time() {
     assert_eq!(streams.len(), 600);
 }
 
-/// Films that are paused in a browser, for example.
+/// Films that are paused in a browser, for example. Their QUIC windows alone would exceed the budget.
 #[test]
 fn downloads_that_nobody_reads_hold_up_no_others() {
     let cluster = Cluster::start();
@@ -223,7 +223,7 @@ fn downloads_that_nobody_reads_hold_up_no_others() {
         forward.expect_line(target, STEP_TIMEOUT, addr).unwrap_or_else(|error| panic!("{error}"))
     };
     let (film, back) = (listens("home:film"), listens("home:back"));
-    let _paused: Vec<TcpStream> = (0..10).map(|_| TcpStream::connect(film).expect("it listens")).collect();
+    let _paused: Vec<TcpStream> = (0..70).map(|_| TcpStream::connect(film).expect("it listens")).collect();
     let mut before = 0;
     while before == 0 || before != sent.load(Relaxed) {
         before = sent.load(Relaxed);

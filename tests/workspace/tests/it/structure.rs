@@ -171,7 +171,7 @@ const CRATES: [(&str, &[&str]); 10] = [
 const REACH: [&str; 14] = [
     "chunks files in_order key offer_user questions wire",
     "offer_table stream",
-    "splice",
+    "credit splice",
     "local_service",
     "internet",
     "answer",
