@@ -1,8 +1,8 @@
 //! I/O utilities shared by the Meetpoint SDK, server and CLI.
 //!
 //! This crate provides atomic writes and private files, a minimal HTTP/1 client, TLS with custom
-//! certificate verification, proxy tunnels, and connections between local processes. It is not part
-//! of the SDK's public API.
+//! certificate verification, proxy tunnels, the send queue of relay streams, and connections
+//! between local processes. It is not part of the SDK's public API.
 //!
 //! Only [`dial`] opens connections to other machines. The other modules take a stream from the
 //! caller, because all of a node's traffic must go through the SDK's egress filter.
@@ -11,6 +11,7 @@
 pub mod date;
 pub mod dial;
 pub mod file;
+pub mod frame_queue;
 pub mod http;
 #[cfg(feature = "local")]
 pub mod local;

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use meetpoint_agent::{StreamId, StreamTransport};
+use meetpoint_io::frame_queue;
 use meetpoint_stun::frame::frame_len;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
@@ -19,8 +20,7 @@ use crate::socket::mux::Mux;
 
 /// The longest frame that a relay has a reason to send: a packet in an indication.
 const MAX_FRAME_LEN: usize = 4096;
-/// The frames in one write, and the bytes of one read: about a TLS record.
-const FRAMES_PER_WRITE: usize = 13;
+/// The bytes of one read: about a TLS record.
 const READ_BUFFER_LEN: usize = 16 << 10;
 /// How long one write may take. Longer, and the server does not read.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,7 +47,7 @@ pub(crate) struct StreamTask {
 }
 
 /// Opens a stream and carries frames until either side ends it.
-pub(crate) async fn run(task: StreamTask, frames: mpsc::Receiver<Box<[u8]>>) {
+pub(crate) async fn run(task: StreamTask, frames: frame_queue::Receiver) {
     let outcome = tokio::select! {
         biased;
         outcome = open_and_carry(&task, frames) => outcome,
@@ -60,7 +60,7 @@ pub(crate) async fn run(task: StreamTask, frames: mpsc::Receiver<Box<[u8]>>) {
     let _ = task.events.send(StreamEvent::Closed(task.stream)).await;
 }
 
-async fn open_and_carry(task: &StreamTask, mut frames: mpsc::Receiver<Box<[u8]>>) -> io::Result<()> {
+async fn open_and_carry(task: &StreamTask, mut frames: frame_queue::Receiver) -> io::Result<()> {
     let (socket, pump) = tokio::select! {
         opened = task.route.open().boxed() => opened.map_err(io::Error::other)?,
         // The agent has given the stream up.
@@ -76,12 +76,10 @@ async fn open_and_carry(task: &StreamTask, mut frames: mpsc::Receiver<Box<[u8]>>
     }
 }
 
-async fn write(mut frames: mpsc::Receiver<Box<[u8]>>, mut writer: impl AsyncWrite + Unpin) -> io::Result<()> {
-    let mut batch = Vec::new();
-    while frames.recv_many(&mut batch, FRAMES_PER_WRITE).await > 0 {
+async fn write(mut frames: frame_queue::Receiver, mut writer: impl AsyncWrite + Unpin) -> io::Result<()> {
+    while let Some(batch) = frames.recv().await {
         timeout(WRITE_TIMEOUT, writer.write_all(&batch.concat())).await??;
         timeout(WRITE_TIMEOUT, writer.flush()).await??;
-        batch.clear();
     }
     writer.shutdown().await
 }

@@ -192,9 +192,7 @@ impl Egress {
             // A sandbox may refuse the option, and most paths do not need it.
             let _ = socket2::SockRef::from(&socket).set_tcp_mss(PUBLIC_TCP_MSS);
         }
-        // Without this option, a message behind bulk data is merely delayed.
-        #[cfg(any(target_os = "linux", target_os = "android"))]
-        let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(128 * 1024);
+        meetpoint_io::frame_queue::limit_unsent_bytes(&socket2::SockRef::from(&socket));
         socket.connect(to).await
     }
 

@@ -13,19 +13,16 @@ use std::io::IoSliceMut;
 use std::task::{Context, Poll, Waker};
 
 use meetpoint_agent::StreamId;
+use meetpoint_io::frame_queue;
 use meetpoint_stun::{CHANNEL_HEADER_LEN, channel_header};
 use parking_lot::Mutex;
 use quinn::udp::RecvMeta;
-use tokio::sync::mpsc;
 
 use super::paths::SyntheticAddr;
 
 /// Maximum number of relayed packets waiting for QUIC (1.2 MB, or 6.6 MB with jumbo packets). When
 /// the queue is full, the oldest packet is dropped and QUIC recovers from the loss.
 const MAX_QUEUED_PACKETS: usize = 1024;
-/// Maximum number of frames waiting to be written to a stream. Further frames are dropped, as they
-/// would be by a congested router.
-const MAX_QUEUED_FRAMES: usize = 256;
 
 /// Splits `contents` into packets of `segment_size` bytes and prepends a header to each one.
 ///
@@ -55,10 +52,10 @@ pub(crate) fn wrap_for_channel(number: u16, contents: &[u8], segment_size: usize
 
 /// Wraps a packet in a ChannelData message for a stream, padded to a multiple of four bytes
 /// (RFC 8656, section 12.5).
-pub(crate) fn frame(number: u16, packet: &[u8]) -> Box<[u8]> {
+pub(crate) fn frame(number: u16, packet: &[u8]) -> Vec<u8> {
     let mut frame = wrap_for_channel(number, packet, packet.len().max(1));
     frame.resize(frame.len().next_multiple_of(4), 0);
-    frame.into()
+    frame
 }
 
 /// A bounded queue of relayed packets that QUIC has not read yet.
@@ -117,20 +114,20 @@ impl ReceiveQueue {
 
 /// The send queues of all open relay streams. Dropping a queue's sender closes its stream.
 #[derive(Debug, Default)]
-pub(crate) struct StreamQueues(Mutex<HashMap<StreamId, mpsc::Sender<Box<[u8]>>>>);
+pub(crate) struct StreamQueues(Mutex<HashMap<StreamId, frame_queue::Sender>>);
 
 impl StreamQueues {
     /// Registers a stream and returns the receiver for the frames to write to it.
-    pub(crate) fn open(&self, stream: StreamId) -> mpsc::Receiver<Box<[u8]>> {
-        let (sender, frames) = mpsc::channel(MAX_QUEUED_FRAMES);
+    pub(crate) fn open(&self, stream: StreamId) -> frame_queue::Receiver {
+        let (sender, frames) = frame_queue::channel();
         self.0.lock().insert(stream, sender);
         frames
     }
 
     /// Queues a frame. Returns `false` if it was dropped because the stream is closed or its queue
     /// is full.
-    pub(crate) fn send(&self, stream: StreamId, frame: Box<[u8]>) -> bool {
-        self.0.lock().get(&stream).is_some_and(|frames| frames.try_send(frame).is_ok())
+    pub(crate) fn send(&self, stream: StreamId, frame: Vec<u8>) -> bool {
+        self.0.lock().get(&stream).is_some_and(|frames| frames.send(frame))
     }
 
     pub(crate) fn close(&self, stream: StreamId) {

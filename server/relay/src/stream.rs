@@ -18,8 +18,8 @@
 //!
 //! # Invariants
 //!
-//! * A shard never waits for a connection. If a connection's queue is full, responses and relayed
-//!   data are dropped, just as datagrams would be.
+//! * A shard never waits for a connection. If a client cannot keep up, its
+//!   [queue](meetpoint_io::frame_queue) drops relayed data, just as a router would.
 //! * Shards apply backpressure to connections. A connection stops reading while its shard's inbox
 //!   is full, so TCP flow control slows the client down.
 //! * Each `Opened` is followed by exactly one `Closed`, regardless of why the connection closes.

@@ -8,11 +8,11 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use meetpoint_io::frame_queue;
 use meetpoint_turn::ListenerId;
 use meetpoint_turn::frame::FrameError;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -21,11 +21,6 @@ use super::frames::FrameBuffer;
 use crate::sockets::StreamKind;
 use crate::udp::{Inbox, Message, ShardGone, StreamInput};
 
-/// The most messages that wait to be written: with full packets, 10 ms at 100 Mbit/s. Further ones are lost, as they would be if a UDP
-/// socket's buffer was full.
-const MAX_WAITING_REPLIES: usize = 128;
-/// Small messages are written together up to this length, to save system calls.
-const MAX_COALESCED_BYTES: usize = 16 * 1024;
 /// The longest time from the start of the connection to the end of its first frame. A client that connects has a request to send.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest time from the first byte of a later frame to its last: enough for the longest frame at 17 kbit/s.
@@ -34,8 +29,7 @@ const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 const IDLE_TIMEOUT_WITHOUT_ALLOCATION: Duration = Duration::from_secs(60);
 /// The longest time between two frames of a client with an allocation: more than an allocation's longest lifetime, an hour.
 const IDLE_TIMEOUT_WITH_ALLOCATION: Duration = Duration::from_secs(3660);
-/// The longest time for one write. The kernel has a buffer of some hundred kilobytes, so a write waits for the client only when that is
-/// full.
+/// The longest time for writing one batch.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest time for the last responses and the end of the TLS session.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -84,7 +78,7 @@ pub(super) async fn serve<S>(
 where
     S: AsyncRead + AsyncWrite,
 {
-    let (replies, queue) = mpsc::channel(MAX_WAITING_REPLIES);
+    let (replies, queue) = frame_queue::channel();
     let registration = match Registration::open(info, inbox, tasks, replies).await {
         Ok(registration) => registration,
         Err(gone) => return gone.into(),
@@ -122,7 +116,7 @@ impl Registration {
         info: ConnectionInfo,
         inbox: &Inbox,
         tasks: &TaskTracker,
-        replies: mpsc::Sender<Vec<u8>>,
+        replies: frame_queue::Sender,
     ) -> Result<Self, ShardGone> {
         let ConnectionInfo { listener, source, .. } = info;
         inbox.send(Message::Stream(StreamInput::Opened { listener, source, replies })).await?;
@@ -229,17 +223,16 @@ impl IdleTimer {
 /// Writes until the shard closes the queue.
 async fn write(
     mut writer: impl AsyncWrite + Unpin,
-    mut queue: mpsc::Receiver<Vec<u8>>,
+    mut queue: frame_queue::Receiver,
     has_allocation: &AtomicBool,
     kind: StreamKind,
 ) -> CloseReason {
-    let mut batch = Vec::new();
-    while queue.recv_many(&mut batch, MAX_WAITING_REPLIES).await > 0 {
+    while let Some(batch) = queue.recv().await {
         // A client with an allocation may be silent for an hour, others may not. A success response to Allocate shows that it has one.
         if batch.iter().any(|reply| reply.starts_with(&ALLOCATE_SUCCESS)) {
             has_allocation.store(true, Ordering::Relaxed);
         }
-        match timeout(WRITE_TIMEOUT, write_batch(&mut writer, &mut batch, kind)).await {
+        match timeout(WRITE_TIMEOUT, write_batch(&mut writer, &batch, kind)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return error.into(),
             Err(_) => return CloseReason::SlowReader,
@@ -255,20 +248,17 @@ async fn write(
 /// a record for a message.
 async fn write_batch(
     writer: &mut (impl AsyncWrite + Unpin),
-    batch: &mut Vec<Vec<u8>>,
+    batch: &[Vec<u8>],
     kind: StreamKind,
 ) -> io::Result<()> {
-    let together = match kind {
-        StreamKind::Tcp => MAX_COALESCED_BYTES,
-        StreamKind::Tls => 0,
-    };
-    let mut replies = batch.drain(..).peekable();
-    while let Some(mut bytes) = replies.next() {
-        while let Some(more) = replies.next_if(|more| bytes.len() + more.len() <= together) {
-            bytes.reserve_exact(together.saturating_sub(bytes.len()));
-            bytes.extend_from_slice(&more);
+    match kind {
+        StreamKind::Tcp => writer.write_all(&batch.concat()).await?,
+        StreamKind::Tls => {
+            for frame in batch {
+                writer.write_all(frame).await?;
+            }
         }
-        writer.write_all(&bytes).await?;
     }
+
     writer.flush().await
 }

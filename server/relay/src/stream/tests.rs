@@ -8,12 +8,12 @@ mod time;
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use meetpoint_io::frame_queue;
 use meetpoint_turn::{
     Config, Limits, Listener, ListenerId, ListenerRole, Output, Secret, Secrets, StreamListener, StunServer,
     Transport,
 };
 use tokio::io::DuplexStream;
-use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -53,7 +53,7 @@ fn is_answer(frame: &[u8], id: u8) -> bool {
 struct Shard {
     machine: StunServer,
     messages: InboxReceiver,
-    replies: HashMap<(ListenerId, SocketAddr), mpsc::Sender<Vec<u8>>>,
+    replies: HashMap<(ListenerId, SocketAddr), frame_queue::Sender>,
     frames: usize,
     opened: usize,
     closed: usize,
@@ -97,7 +97,7 @@ impl Shard {
                 let now = std::time::Instant::now();
                 assert!(self.machine.datagram(now, listener, None, source, &bytes).is_none());
                 while let Some(Output::Transmit { listener, to, payload, .. }) = self.machine.poll_output() {
-                    let _ = self.replies[&(listener, to)].try_send(payload.into());
+                    let _ = self.replies[&(listener, to)].send(payload.into());
                 }
             }
         }
@@ -114,7 +114,7 @@ impl Shard {
 
     /// Queues a message for the only connection. Returns false if its queue is full.
     fn reply(&self, bytes: Vec<u8>) -> bool {
-        self.replies.values().next().unwrap().try_send(bytes).is_ok()
+        self.replies.values().next().unwrap().send(bytes)
     }
 }
 

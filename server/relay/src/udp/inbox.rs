@@ -7,6 +7,7 @@ use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 
+use meetpoint_io::frame_queue;
 use meetpoint_turn::{Addresses, ListenerId, RelayPolicy, ShardId, ShardMessage};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
@@ -29,7 +30,7 @@ type Queued = (Message, Option<OwnedSemaphorePermit>);
 #[derive(Debug)]
 pub(crate) enum StreamInput {
     /// The connection is open. Messages for the client go to `replies`; if that is full, they are lost, as datagrams would be.
-    Opened { listener: ListenerId, source: SocketAddr, replies: mpsc::Sender<Vec<u8>> },
+    Opened { listener: ListenerId, source: SocketAddr, replies: frame_queue::Sender },
     /// A whole STUN message, or ChannelData with its padding.
     Frame { listener: ListenerId, source: SocketAddr, bytes: Vec<u8> },
     /// The connection has ended.

@@ -9,6 +9,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use meetpoint_io::frame_queue;
 use meetpoint_turn::{Input, ListenerId, Output, Relay, RelayId, ShardMessage, StunServer};
 use meetpoint_xdp::KernelChannels;
 use tokio::sync::{mpsc, watch};
@@ -91,7 +92,7 @@ struct Egress {
     outbox: Outbox,
     links: ShardLinks,
     /// Connections over TCP and TLS, by listener and remote address.
-    streams: HashMap<(ListenerId, SocketAddr), mpsc::Sender<Vec<u8>>>,
+    streams: HashMap<(ListenerId, SocketAddr), frame_queue::Sender>,
     /// The id of the first listener for TCP or TLS. All lower ids are those of UDP listeners.
     first_stream: u8,
 }
@@ -456,7 +457,7 @@ impl Egress {
             self.outbox.push(Via::Listener { index: listener.0, local }, to, parts);
         } else if let Some(replies) = self.streams.get(&(listener, to)) {
             // If the client does not read, this is lost, as a datagram would be.
-            let _ = replies.try_send(parts.concat());
+            let _ = replies.send(parts.concat());
         }
     }
 }

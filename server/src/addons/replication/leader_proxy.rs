@@ -11,11 +11,13 @@ use std::time::Duration;
 
 use meetpoint_broker::{RelayAccess, Site};
 use meetpoint_ingress::Ingress;
+use meetpoint_io::frame_queue::limit_unsent_bytes;
 use meetpoint_io::tasks::Tasks;
 use meetpoint_logs::Logs;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL, SiteAddresses};
 use meetpoint_relay::{ConnectionPermit, STUN_REQUEST, StreamKind, TLS_HANDSHAKE};
+use socket2::SockRef;
 use tokio::io::{AsyncBufReadExt as _, BufReader, copy_bidirectional_with_sizes};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, watch};
@@ -149,6 +151,7 @@ impl LeaderProxy {
         mut permit: ConnectionPermit,
     ) -> io::Result<()> {
         stream.set_nodelay(true)?;
+        limit_unsent_bytes(&SockRef::from(&stream));
         let mut first = [0];
         // A client that only measures latency closes the connection without sending anything.
         if timeout(HEAD_TIMEOUT, stream.peek(&mut first)).await?? == 0 {

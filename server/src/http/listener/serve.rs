@@ -18,7 +18,9 @@ use axum::http::Request;
 use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use meetpoint_io::frame_queue::limit_unsent_bytes;
 use meetpoint_relay::{ConnectionPermit, RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
+use socket2::SockRef;
 use tokio::io::AsyncBufReadExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
@@ -174,6 +176,8 @@ impl Shared {
         if let Either::Left(tcp) = &wire {
             // Control messages are small and must not wait for each other.
             tcp.set_nodelay(true)?;
+            // Any connection may turn out to carry relayed packets.
+            limit_unsent_bytes(&SockRef::from(tcp));
             arrived_at = ArrivedAt(tcp.local_addr()?);
         }
         let opening = async {

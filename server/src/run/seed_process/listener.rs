@@ -18,11 +18,13 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use meetpoint_io::frame_queue::limit_unsent_bytes;
 use meetpoint_proto::seed::HOME_OFFLINE;
 use meetpoint_relay::{ConnectionPermit, HandshakeQueue, RelayHandle, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
 use parking_lot::Mutex;
 use rustls::server::Acceptor;
 use serde_json::json;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -101,6 +103,7 @@ impl Shared {
         mut permit: ConnectionPermit,
     ) -> io::Result<()> {
         stream.set_nodelay(true)?;
+        limit_unsent_bytes(&SockRef::from(&stream));
         let source = self.controls.gate().identify(&mut stream, peer, &mut permit).await?;
         let Some(record) = timeout(OPEN_TIMEOUT, first_tls_record(&mut stream)).await?? else {
             let health = service_fn(|request| std::future::ready(Ok::<_, Infallible>(self.health(&request))));

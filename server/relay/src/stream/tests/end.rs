@@ -60,7 +60,7 @@ async fn shard_can_close_the_connection() {
     piped.shard.settle().await;
     let replies = piped.shard.replies.get_mut(&(LISTENER, source())).unwrap();
     // Replacing the sender closes the queue; the entry stays in the table until `Closed` comes.
-    *replies = tokio::sync::mpsc::channel(1).0;
+    *replies = meetpoint_io::frame_queue::channel().0;
     assert_eq!(piped.end().await, "closed by the shard");
 }
 
