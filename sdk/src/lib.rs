@@ -190,6 +190,7 @@ pub use api::webrtc;
 pub use bytes::Bytes;
 pub use key::{KeyError, NodeKey};
 pub use meetpoint_proto::access::Action;
+pub use meetpoint_proto::explain::RelayLimit;
 pub use meetpoint_proto::id::Fingerprint;
 pub use meetpoint_proto::wire::{MemberReport, MemberWork, Offer, Refusal, ServiceWork, StunServer};
 pub use meetpoint_proto::{

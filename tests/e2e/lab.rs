@@ -29,6 +29,7 @@ mod punching;
 mod reach;
 mod reachability;
 mod relay;
+mod relay_limit;
 mod rendezvous;
 mod roam;
 mod seeds;

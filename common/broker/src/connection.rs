@@ -111,6 +111,7 @@ impl Broker {
             ClientMessage::EnterRoom { room, metadata } => self.enter_room(now, conn, &room, metadata),
             ClientMessage::LeaveRoom { room } => self.exit_room(now, conn, &room),
             ClientMessage::BlackHole { peer, drops } => self.note_black_hole(conn, peer, drops),
+            ClientMessage::RateLimited { peer, limit } => self.note_rate_limit(now, conn, peer, limit),
             ClientMessage::Ping { seq } => self.send(conn, ServerMessage::Pong { seq }),
             ClientMessage::Pong { seq } => self.pong(now, conn, seq),
             ClientMessage::Renew => self.renew(conn),

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::explain::BlackHole;
-use meetpoint_proto::wire::{CandidateKind, TicketOutcome};
+use meetpoint_proto::explain::{BlackHole, RateLimited, RelayLimit};
+use meetpoint_proto::wire::{CandidateKind, ServerMessage, TicketOutcome};
 use meetpoint_proto::{ClusterName, NatBehavior, NetworkClass, NodeId, TicketId};
 
 use crate::Broker;
@@ -28,7 +28,7 @@ type Key = (ClusterName, NodeId, NodeId);
 #[derive(Debug, Default)]
 pub(crate) struct Pairs {
     records: BTreeMap<Key, Record>,
-    /// In the order of their last introductions.
+    /// In the order of their last introductions or rate limit reports.
     order: BTreeSet<(Instant, Key)>,
 }
 
@@ -38,6 +38,7 @@ struct Record {
     /// The newest first.
     attempts: VecDeque<Attempt>,
     black_hole: Option<BlackHole>,
+    rate_limited: Option<RateLimited>,
 }
 
 /// One side of an introduction, as it was at the beginning.
@@ -65,14 +66,22 @@ fn key(cluster: &ClusterName, a: NodeId, b: NodeId) -> Key {
 
 impl Pairs {
     fn began(&mut self, now: Instant, cluster: &ClusterName, ticket: TicketId, sides: [Side; 2]) {
-        let key = key(cluster, sides[0].node, sides[1].node);
-        let record = self.records.remove(&key);
-        let mut record =
-            record.unwrap_or_else(|| Record { last: now, attempts: VecDeque::new(), black_hole: None });
-        self.order.remove(&(record.last, key.clone()));
-        record.last = now;
+        let record = self.touch(now, key(cluster, sides[0].node, sides[1].node));
         record.attempts.truncate(MAX_ATTEMPTS_PER_PAIR - 1);
         record.attempts.push_front(Attempt { ticket, at: now, sides, reported: [None; 2], over: false });
+    }
+
+    /// Returns the record of a pair, which is created if necessary and becomes the newest one.
+    fn touch(&mut self, now: Instant, key: Key) -> &mut Record {
+        let mut record = self.records.remove(&key).unwrap_or_else(|| Record {
+            last: now,
+            attempts: VecDeque::new(),
+            black_hole: None,
+            rate_limited: None,
+        });
+        self.order.remove(&(record.last, key.clone()));
+        record.last = now;
+
         while let Some((oldest, _)) = self.order.first()
             && (self.records.len() >= MAX_PAIRS || *oldest + MAX_ATTEMPT_AGE <= now)
             && let Some((_, forgotten)) = self.order.pop_first()
@@ -80,7 +89,7 @@ impl Pairs {
             self.records.remove(&forgotten);
         }
         self.order.insert((now, key.clone()));
-        self.records.insert(key, record);
+        self.records.entry(key).or_insert(record)
     }
 
     fn attempt(
@@ -161,6 +170,29 @@ impl Broker {
         if let Some(record) = pair.and_then(|pair| self.pairs.records.get_mut(&pair)) {
             record.black_hole = drops;
         }
+    }
+
+    /// Records a member's report that a relay is limiting its traffic with a peer.
+    pub(crate) fn note_rate_limit(&mut self, now: Instant, conn: ConnId, peer: NodeId, limit: RelayLimit) {
+        let Some((presence, cluster)) = self.with_cluster(conn) else { return };
+        let Some(&peer_conn) = cluster.members.get(&peer) else { return };
+        let node = presence.node;
+        let pair = key(&presence.cluster, node, peer);
+
+        // The record is missing if an earlier leader introduced the two nodes.
+        let record = self.pairs.touch(now, pair);
+        record.rate_limited = Some(RateLimited { limit, at: now });
+
+        // A member must not be able to send messages to a node that it was never introduced to.
+        if !record.attempts.is_empty() {
+            self.send(peer_conn, ServerMessage::RateLimited { peer: node, limit });
+        }
+    }
+
+    /// Returns the most recent report that a relay limited the traffic between two nodes.
+    #[must_use]
+    pub fn rate_limited(&self, cluster: &ClusterName, a: NodeId, b: NodeId) -> Option<RateLimited> {
+        self.pairs.records.get(&key(cluster, a, b))?.rate_limited
     }
 
     /// The packets that a path between two nodes drops, as they last said.

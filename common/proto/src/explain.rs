@@ -7,6 +7,7 @@
 //! self-reported (and unverified) NAT behavior.
 
 use std::fmt::Write;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +52,86 @@ impl BlackHole {
                  including a relay (check for a firewall that blocks QUIC or throttles UDP)"
             }
         }
+    }
+}
+
+/// One of a relay's limits on bandwidth.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum RelayLimit {
+    /// The limit for each allocation.
+    Allocation = 1,
+    /// The limit for all allocations of one node or user.
+    User = 2,
+    /// The limit for all allocations from one source address.
+    Source = 3,
+    /// The limit for the whole relay.
+    Total = 4,
+}
+
+impl RelayLimit {
+    /// Returns the flag of `meetpoint serve` and `meetpoint seed` that raises this limit.
+    #[must_use]
+    pub const fn flag(self) -> &'static str {
+        match self {
+            Self::Allocation => "--relay-rate",
+            Self::User => "--relay-rate-per-user",
+            Self::Source => "--relay-rate-per-source",
+            Self::Total => "--relay-rate-total",
+        }
+    }
+
+    /// Returns the number that identifies this limit in a relay's notice.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn code(self) -> u8 {
+        self as u8
+    }
+
+    /// The inverse of [`Self::code`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn from_code(code: u8) -> Option<Self> {
+        [Self::Allocation, Self::User, Self::Source, Self::Total]
+            .into_iter()
+            .find(|limit| limit.code() == code)
+    }
+}
+
+/// The most recent report that a relay's rate limit dropped the packets of two nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RateLimited {
+    /// The limit that was exceeded.
+    pub limit: RelayLimit,
+    /// When the report arrived.
+    pub at: Instant,
+}
+
+impl RateLimited {
+    /// How long a report counts as current. Reports repeat more often while the limit is exceeded.
+    const CURRENT_FOR: Duration = Duration::from_secs(10);
+    /// How long a report is mentioned, so that a slow transfer can be explained after it is over.
+    const EXPLAINED_FOR: Duration = Duration::from_secs(10 * 60);
+
+    /// Returns the limit if it is still being exceeded.
+    #[must_use]
+    pub fn current(self, now: Instant) -> Option<RelayLimit> {
+        (now < self.at + Self::CURRENT_FOR).then_some(self.limit)
+    }
+
+    /// Returns the cause and the remedy, to follow the [`sentence`], unless the report is too old.
+    #[must_use]
+    pub fn explanation(self, now: Instant) -> Option<String> {
+        let ago = now.saturating_duration_since(self.at);
+        (ago < Self::EXPLAINED_FOR).then(|| {
+            format!(
+                "the relay's rate limit slowed their traffic {} ago (raise {} on the server or seed that \
+                 runs the relay)",
+                span(ago.as_millis() as u64),
+                self.limit.flag()
+            )
+        })
     }
 }
 

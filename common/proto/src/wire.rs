@@ -210,6 +210,14 @@ pub enum ClientMessage {
         /// The packets that are dropped.
         drops: Option<crate::explain::BlackHole>,
     },
+    /// A relay's rate limit is dropping packets to or from a peer. Only for servers from
+    /// [`IGNORES_NEW_TYPES`] on.
+    RateLimited {
+        /// The peer.
+        peer: NodeId,
+        /// The limit that was exceeded.
+        limit: crate::explain::RelayLimit,
+    },
     /// Keeps the connection and measures it.
     Ping {
         /// Comes back in pong.
@@ -377,6 +385,13 @@ pub enum ServerMessage {
         peer: NodeId,
         /// At most [`RELAYS_PER_PAIR`], the better one first. Empty if any relay may be used.
         relays: Vec<IpAddr>,
+    },
+    /// A peer has sent [`ClientMessage::RateLimited`] about its path to this node.
+    RateLimited {
+        /// The peer.
+        peer: NodeId,
+        /// The limit that was exceeded.
+        limit: crate::explain::RelayLimit,
     },
     /// A connect request ended without introduction.
     ConnectFailed {

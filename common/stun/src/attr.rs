@@ -78,6 +78,9 @@ pub const MEETPOINT_NONCE: u16 = 0xC0F1;
 pub const MEETPOINT_SHORT_NAMES: u16 = 0xC0F2;
 /// One byte, in a check or in the answer to one: why its sender avoids this pair. Of the same part of the registry.
 pub const MEETPOINT_AVOID: u16 = 0xC0F3;
+/// One byte, in a Data indication without DATA: the rate limit that made the relay drop a packet.
+/// It is in the same part of the registry.
+pub const MEETPOINT_RATE_LIMIT: u16 = 0xC0F4;
 
 /// True for numbers a receiver has to understand (RFC 8489, section 14).
 #[must_use]

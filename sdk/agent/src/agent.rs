@@ -25,6 +25,7 @@ mod membership;
 mod offers;
 mod peers;
 mod power;
+mod rate_limits;
 mod recovery;
 mod relay_choice;
 mod relays;
@@ -100,6 +101,8 @@ pub struct Agent {
     sites: Sites,
     nat: Nat,
     relays: RelaySet,
+    /// When this node last reported a rate limit to the server.
+    rate_limit_reported_at: Option<Instant>,
     relay_list: RelayList,
     survey: Survey,
     /// The candidates that were last sent to the server.
@@ -168,6 +171,7 @@ impl Agent {
             sites: Sites::default(),
             nat: Nat::default(),
             relays: RelaySet::default(),
+            rate_limit_reported_at: None,
             relay_list: RelayList::default(),
             survey: Survey::default(),
             reported_candidates: None,
@@ -468,6 +472,7 @@ impl Agent {
             ServerMessage::RelayChoice { peer, relays } => {
                 self.feed_path(now, peer, path::Input::RelayChoice(relays));
             }
+            ServerMessage::RateLimited { peer, limit } => self.on_peer_rate_limited(peer, limit),
             ServerMessage::Lease { request, answer } => {
                 self.leases.answered(&mut self.env, now, request, answer);
             }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::access::Permit;
+use meetpoint_proto::explain::RelayLimit;
 use meetpoint_proto::meet::{GuestMessage, IntroducerMessage};
 pub use meetpoint_proto::srv::Rank as ServerRank;
 use meetpoint_proto::wire::{
@@ -494,6 +495,14 @@ pub enum Output {
         pair: CandidatePair,
         /// The channel.
         channel: Option<Channel>,
+    },
+    /// A relay's rate limit is dropping packets to or from a peer. This repeats every few seconds
+    /// for as long as the limit is exceeded.
+    RateLimited {
+        /// The peer.
+        peer: NodeId,
+        /// The limit that was exceeded.
+        limit: RelayLimit,
     },
     /// Authorise this peer's key for incoming connections and, from now on, send its data by
     /// this path; accept its data from there too. Told again when the path moves, and when its

@@ -474,6 +474,11 @@ impl PathAgent {
         self.pairs.uses_allocation(id) || (!self.tickets.is_empty() && self.pairs.accepts_through(id))
     }
 
+    /// Returns whether this pair carries the peer's data.
+    pub(crate) fn is_selected(&self, pair: CandidatePair) -> bool {
+        self.pairs.selected() == Some(pair)
+    }
+
     /// Returns whether a valid pair uses this allocation and no other pair could replace it.
     pub(crate) fn depends_on(&self, id: AllocationId) -> bool {
         self.pairs.depends_on(id)

@@ -44,6 +44,7 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::explain::RelayLimit;
 use meetpoint_proto::wire::{StunAccess, StunServer, relay_key};
 use meetpoint_proto::{Mapping, addr};
 
@@ -118,6 +119,8 @@ pub(crate) enum RelayEvent {
     Lost(AllocationId),
     /// A channel was bound for this pair (`Some`) or removed (`None`).
     Channel { pair: CandidatePair, channel: Option<Channel> },
+    /// The relay has dropped a packet on this pair because of a rate limit.
+    RateLimited { pair: CandidatePair, limit: RelayLimit },
     /// The relay is unreachable over both UDP and streams.
     Unreachable,
     /// The home relay (the default for new pairs) has no capacity for this node.
@@ -521,6 +524,12 @@ impl Relays {
                 && client.can_reach(remote)
             {
                 return Some((CandidatePair { base: Base::Relay(id), remote: addr::unmap(remote) }, data));
+            } else if let Some((remote, limit)) = datagram.rate_limit()
+                && client.can_reach(remote)
+            {
+                let pair = CandidatePair { base: Base::Relay(id), remote: addr::unmap(remote) };
+                self.events.push_back(RelayEvent::RateLimited { pair, limit });
+                return None;
             }
         }
 

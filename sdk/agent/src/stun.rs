@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use meetpoint_proto::TicketKey;
-use meetpoint_proto::explain::BlackHole;
+use meetpoint_proto::explain::{BlackHole, RelayLimit};
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::stun::{PASSWORD_ALGORITHMS, REALM, is_stun};
 use meetpoint_stun::message::{ALLOCATE, BINDING, CHANNEL_BIND, CREATE_PERMISSION, DATA, REFRESH, SEND};
@@ -222,6 +222,12 @@ impl<'a> Datagram<'a> {
     /// The sender and the content of a Data indication.
     pub(crate) fn data(&self) -> Option<(SocketAddr, &'a [u8])> {
         Some((self.address(attr::XOR_PEER_ADDRESS)?, self.message.attribute(attr::DATA)?))
+    }
+
+    /// The peer and the limit in a relay's notice that a rate limit has dropped a packet.
+    pub(crate) fn rate_limit(&self) -> Option<(SocketAddr, RelayLimit)> {
+        let &[code] = self.message.attribute(attr::MEETPOINT_RATE_LIMIT)? else { return None };
+        Some((self.address(attr::XOR_PEER_ADDRESS)?, RelayLimit::from_code(code)?))
     }
 
     fn address(&self, kind: u16) -> Option<SocketAddr> {

@@ -1,11 +1,12 @@
 //! QUIC connections to peers.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::access::Action;
+use meetpoint_proto::explain::{RateLimited, RelayLimit};
 use quinn::{ConnectionError, RecvStream, SendDatagramError, SendStream, VarInt};
 use tokio::sync::watch;
 use tokio_util::sync::DropGuard;
@@ -62,6 +63,7 @@ pub struct Connection {
     local: NodeId,
     state: Arc<State>,
     path: watch::Receiver<PathInfo>,
+    rate_limited: watch::Receiver<Option<RateLimited>>,
     paths: Arc<PathTable>,
     _release: Arc<DropGuard>,
 }
@@ -87,6 +89,10 @@ pub struct ConnectionStats {
     ///
     /// [`Builder::datagram_max_age`]: crate::Builder::datagram_max_age
     pub dropped_datagrams: u64,
+    /// The relay's rate limit, if it has dropped packets to or from this peer in the last 10
+    /// seconds. In that case the limit is the bottleneck, and [`RelayLimit::flag`] returns the
+    /// server flag that raises it.
+    pub relay_limit: Option<RelayLimit>,
 }
 
 impl Connection {
@@ -94,10 +100,11 @@ impl Connection {
         local: NodeId,
         state: Arc<State>,
         path: watch::Receiver<PathInfo>,
+        rate_limited: watch::Receiver<Option<RateLimited>>,
         paths: Arc<PathTable>,
     ) -> Self {
         let _release = Arc::new(state.released.clone().drop_guard());
-        Self { local, state, path, paths, _release }
+        Self { local, state, path, rate_limited, paths, _release }
     }
 
     /// Returns a future that completes when the connection closes. The future does not keep the
@@ -351,6 +358,7 @@ impl Connection {
             sent_bytes: stats.udp_tx.bytes,
             received_bytes: stats.udp_rx.bytes,
             dropped_datagrams: self.state.outgoing.dropped(),
+            relay_limit: self.rate_limited.borrow().and_then(|report| report.current(Instant::now())),
         }
     }
 

@@ -442,6 +442,7 @@ impl Dialer {
         in_use: Arc<PeerUse>,
     ) -> Result<Connection, ConnectError> {
         let path = self.shared.last_path(&peer).ok_or(QuicError::NoPath)?;
+        let rate_limited = self.shared.rate_limited(&peer).ok_or(QuicError::NoPath)?;
         let permit =
             self.permit(direction, protocol, &peer).inspect_err(|_| quic.close(CLOSE_LOST, NOT_PERMITTED))?;
         let identity = self.shared.identity(&peer).unwrap_or_default();
@@ -461,7 +462,7 @@ impl Dialer {
 
         self.tasks
             .spawn("connection", Supervisor { state: Arc::clone(&state), path: in_use, direction }.run(lost));
-        Ok(Connection::new(self.id, state, path, Arc::clone(self.quic.paths())))
+        Ok(Connection::new(self.id, state, path, rate_limited, Arc::clone(self.quic.paths())))
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
 use meetpoint_proto::access::Permit;
-use meetpoint_proto::explain::BlackHole;
+use meetpoint_proto::explain::{BlackHole, RateLimited};
 use meetpoint_proto::name::{is_same_name, means_node};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, MembershipCertificate, NatBehavior, NodeId};
 use parking_lot::Mutex;
@@ -96,6 +96,7 @@ struct PeerPath {
     /// `false` if the path is lost and connections are waiting for a new one.
     is_open: bool,
     black_hole: Option<BlackHole>,
+    rate_limited: watch::Sender<Option<RateLimited>>,
 }
 
 /// The reason a node is not using UDP.
@@ -384,6 +385,7 @@ impl Shared {
                         path: watch::Sender::new(info),
                         is_open: true,
                         black_hole,
+                        rate_limited: watch::Sender::new(None),
                     },
                 );
             }
@@ -429,6 +431,17 @@ impl Shared {
 
     pub(crate) fn black_hole(&self, peer: &NodeId) -> Option<BlackHole> {
         self.state.lock().paths.get(peer)?.black_hole
+    }
+
+    pub(crate) fn set_rate_limited(&self, peer: &NodeId, report: RateLimited) {
+        if let Some(known) = self.state.lock().paths.get(peer) {
+            known.rate_limited.send_replace(Some(report));
+        }
+    }
+
+    /// Returns a watch channel for the latest report that a relay limited the traffic with a peer.
+    pub(crate) fn rate_limited(&self, peer: &NodeId) -> Option<watch::Receiver<Option<RateLimited>>> {
+        self.state.lock().paths.get(peer).map(|known| known.rate_limited.subscribe())
     }
 
     pub(crate) fn set_no_udp(&self, no_udp: Option<NoUdp>) {

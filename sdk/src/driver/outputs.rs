@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use meetpoint_agent::{Base, CandidatePair, Ended, Input, Output, Socket, StreamId, StreamTransport};
 use meetpoint_proto::NodeId;
+use meetpoint_proto::explain::RateLimited;
 use meetpoint_proto::wire::{ClientMessage, Refusal};
 
 use super::probe::{Probe, ProbeDatagram};
@@ -81,6 +82,9 @@ impl Driver {
                 Output::Membership(membership) => self.set_membership(*membership),
                 Output::FetchPass => self.fetch_pass(),
                 Output::Permit { peer, permit } => self.parts.shared.set_permit(&peer, *permit),
+                Output::RateLimited { peer, limit } => {
+                    self.parts.shared.set_rate_limited(&peer, RateLimited { limit, at: Instant::now() });
+                }
                 Output::Rules(has_rules) => self.set_has_rules(has_rules),
                 Output::Room { room, news } => self.room_news(&room, news),
                 Output::Lease { lease, news } => self.lease_news(lease, news),

@@ -80,7 +80,11 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
     });
     let text = sentence(&Evidence { parties: [own, peer], attempts: &attempts, path });
     let black_hole = id.and_then(|id| shared.black_hole(&id)).map(|drops| drops.explanation().to_owned());
-    [text].into_iter().chain(black_hole).chain(obstacles(name, shared)).collect::<Vec<String>>().join("; ")
+    let rate_limited = id.and_then(|id| shared.rate_limited(&id)).and_then(|report| *report.borrow());
+    let rate_limited = rate_limited.and_then(|report| report.explanation(now));
+
+    let parts = [text].into_iter().chain(black_hole).chain(rate_limited).chain(obstacles(name, shared));
+    parts.collect::<Vec<String>>().join("; ")
 }
 
 /// Describes the conditions on this node's own network that affect its paths.

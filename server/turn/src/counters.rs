@@ -1,8 +1,10 @@
 //! Monotonic counters for the server's activity, which the I/O layer exports as metrics.
 
+use meetpoint_proto::explain::RelayLimit;
+
 use crate::auth::LoginFault;
 use crate::message::{ALLOCATE, CHANNEL_BIND, CREATE_PERMISSION, REFRESH};
-use crate::relay::{ExceededRate, Quota};
+use crate::relay::Quota;
 
 /// All counters of a server.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -297,12 +299,12 @@ pub struct RelayDropCounters {
 }
 
 impl RelayDropCounters {
-    pub(crate) const fn by_rate(&mut self, spent: ExceededRate) -> &mut u64 {
+    pub(crate) const fn by_rate(&mut self, spent: RelayLimit) -> &mut u64 {
         match spent {
-            ExceededRate::Allocation => &mut self.rate,
-            ExceededRate::User => &mut self.rate_per_user,
-            ExceededRate::Source => &mut self.rate_per_source,
-            ExceededRate::Server => &mut self.rate_total,
+            RelayLimit::Allocation => &mut self.rate,
+            RelayLimit::User => &mut self.rate_per_user,
+            RelayLimit::Source => &mut self.rate_per_source,
+            _ => &mut self.rate_total,
         }
     }
 }

@@ -147,6 +147,7 @@ impl World {
                     self.ordered.retain(|ordered| *ordered != id);
                     self.closed.push(id);
                 }
+                Output::Transmit { payload, .. } if is_rate_limit_notice(&payload) => {}
                 Output::CloseStream { listener, client } => {
                     assert_eq!(listener, STREAM, "only a connection can be closed");
                     assert!(!self.model.granted.contains_key(&(listener, client)), "{client} still relays");
@@ -391,4 +392,10 @@ fn owned(relay: &Relay<'_>) -> Relayed {
         }
         Relay::ToShard { .. } => panic!("there is one shard"),
     }
+}
+
+/// Returns whether this is the notice that a node gets when a rate limit drops its packet.
+fn is_rate_limit_notice(payload: &[u8]) -> bool {
+    let message = meetpoint_turn::message::Message::parse(payload);
+    message.is_ok_and(|message| message.attribute(meetpoint_turn::attr::MEETPOINT_RATE_LIMIT).is_some())
 }

@@ -46,6 +46,7 @@ impl Agent {
                     self.env.push(Output::Channel { pair, channel });
                     self.feed_paths(now, || path::Input::Channel { pair, is_bound: channel.is_some() });
                 }
+                RelayEvent::RateLimited { pair, limit } => self.on_rate_limit_notice(now, pair, limit),
                 RelayEvent::Unreachable => {
                     if self.relays.home.server().is_some_and(|relay| self.sites.mark_unreachable(relay)) {
                         self.choose_relay();

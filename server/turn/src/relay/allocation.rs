@@ -6,6 +6,8 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
+use meetpoint_proto::explain::RelayLimit;
+
 use crate::auth::Credential;
 use crate::config::Transport;
 use crate::counters::Traffic;
@@ -17,7 +19,7 @@ use crate::relay::mobility::MobilitySecret;
 use crate::relay::offload::PACKETS_PER_SAMPLE;
 use crate::relay::opening::Opening;
 use crate::relay::quota::{Denial, Quota, QuotaShare};
-use crate::relay::rate::{ExceededRate, Meters};
+use crate::relay::rate::Meters;
 use crate::relay::{CHANNEL_LIFETIME, Family, PERMISSION_LIFETIME, RelayId, RelayLimits};
 use crate::response::TurnError;
 
@@ -65,6 +67,8 @@ pub(crate) struct Allocation {
     pub(crate) reported_bytes: [u64; 2],
     /// A sample before this time shows that the allocation is busy ([`crate::relay::offload`]).
     pub(crate) busy_until_ns: u64,
+    /// The earliest time for the next [notice](crate::relay::rate_notice) about a rate limit.
+    pub(crate) next_notice_ns: u64,
     /// Sorted by peer.
     permissions: Vec<Permission>,
     /// Sorted by number.
@@ -114,6 +118,7 @@ impl Allocation {
             to_client: Traffic::default(),
             reported_bytes: [0; 2],
             busy_until_ns: 0,
+            next_notice_ns: 0,
             permissions: Vec::new(),
             channels: Vec::new(),
             by_peer: Vec::new(),
@@ -217,15 +222,10 @@ impl Allocation {
 
     /// Charges `bytes` to all rates, unless one of them is used up.
     #[inline]
-    pub(crate) fn take(
-        &mut self,
-        meters: &mut Meters,
-        now_ns: u64,
-        bytes: usize,
-    ) -> Result<(), ExceededRate> {
+    pub(crate) fn take(&mut self, meters: &mut Meters, now_ns: u64, bytes: usize) -> Result<(), RelayLimit> {
         let bytes = bytes as u64;
         let next = meters.allocation.next(self.empty_ns, now_ns, bytes);
-        let empty_ns = next.ok_or(ExceededRate::Allocation)?;
+        let empty_ns = next.ok_or(RelayLimit::Allocation)?;
         self.share.cover(meters, now_ns, bytes)?;
         self.share.spend(meters, bytes);
         self.empty_ns = empty_ns;

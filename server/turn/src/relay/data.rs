@@ -7,7 +7,8 @@
 //! layer where to send the packet. If the packet is dropped, the entry point increments the
 //! matching drop counter and returns `None`.
 //!
-//! This code runs for every relayed packet, so it never allocates memory or copies the payload.
+//! This code runs for every relayed packet, so it never copies the payload, and only allocates
+//! memory for the occasional notice about a rate limit.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -137,6 +138,7 @@ impl AllocationTable {
             return drop_packet(&mut counters.dropped.forbidden);
         };
         if let Err(exceeded) = allocation.take(&mut self.meters, now_ns, payload.len()) {
+            self.notify_rate_limited(now_ns, key, peer, exceeded);
             return drop_packet(counters.dropped.by_rate(exceeded));
         }
 
@@ -235,6 +237,7 @@ impl AllocationTable {
             return drop_packet(&mut counters.dropped.malformed);
         }
         if let Err(exceeded) = allocation.take(&mut self.meters, now_ns, payload.len()) {
+            self.notify_rate_limited(now_ns, key, peer, exceeded);
             return drop_packet(counters.dropped.by_rate(exceeded));
         }
 

@@ -14,7 +14,7 @@ use crate::attr;
 use crate::budget::Rate;
 use crate::counters::RelayCounters;
 use crate::five_tuple::FiveTuple;
-use crate::message::{Class, DATA, TransactionId};
+use crate::message::{Class, DATA};
 use crate::relay::table::AllocationTable;
 use crate::relay::{Family, RelayId};
 
@@ -81,12 +81,10 @@ impl AllocationTable {
             return None;
         }
         counters.icmp += 1;
-        self.indications = self.indications.wrapping_add(1);
-        let mut id = [0; 12];
-        id[4..].copy_from_slice(&self.indications.to_be_bytes());
-        let mut writer = Writer::new(Class::Indication, DATA, TransactionId(id));
+        let tuple = allocation.tuple;
+        let mut writer = Writer::new(Class::Indication, DATA, self.next_indication_id());
         writer.xor_address(attr::XOR_PEER_ADDRESS, peer);
         writer.icmp(icmp.kind, icmp.code, icmp.error_data(family));
-        Some((allocation.tuple, writer))
+        Some((tuple, writer))
     }
 }

@@ -14,8 +14,10 @@ use hashbrown::HashTable;
 use parking_lot::Mutex;
 use siphasher::sip::SipHasher13;
 
+use meetpoint_proto::explain::RelayLimit;
+
 use crate::relay::hash::{self, source_hash, user_hash};
-use crate::relay::rate::{Account, ExceededRate, Meters, Prepaid};
+use crate::relay::rate::{Account, Meters, Prepaid};
 use crate::relay::{MAX_ALLOCATIONS, RelayLimits};
 use crate::response::TurnError;
 
@@ -374,24 +376,24 @@ impl QuotaShare {
 
     /// Reserves `bytes` from the rates of user, source and server.
     #[inline]
-    pub(crate) fn cover(&mut self, meters: &mut Meters, now_ns: u64, bytes: u64) -> Result<(), ExceededRate> {
+    pub(crate) fn cover(&mut self, meters: &mut Meters, now_ns: u64, bytes: u64) -> Result<(), RelayLimit> {
         let purchase = meters.user.purchase().min(meters.source.purchase());
         self.prepaid.cover(bytes, purchase, |bytes| {
             let user = self.user.as_ref().map(|user| &user.account);
             if user.is_some_and(|user| !user.take(meters.user, now_ns, bytes)) {
-                return Err(ExceededRate::User);
+                return Err(RelayLimit::User);
             }
             if !self.source.account.take(meters.source, now_ns, bytes) {
                 if let Some(user) = user {
                     user.give_back(meters.user, bytes);
                 }
-                return Err(ExceededRate::Source);
+                return Err(RelayLimit::Source);
             }
             Ok(())
         })?;
         let (server, purchase) = (meters.server, meters.server.purchase());
         meters.prepaid.cover(bytes, purchase, |bytes| {
-            if self.quotas.server.take(server, now_ns, bytes) { Ok(()) } else { Err(ExceededRate::Server) }
+            if self.quotas.server.take(server, now_ns, bytes) { Ok(()) } else { Err(RelayLimit::Total) }
         })
     }
 

@@ -145,15 +145,6 @@ impl Prepaid {
     }
 }
 
-/// The rate limit that a packet exceeded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ExceededRate {
-    Allocation,
-    User,
-    Source,
-    Server,
-}
-
 /// All rates, and the bytes that this shard has bought of the server's.
 pub(crate) struct Meters {
     pub(crate) allocation: Meter,

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use hashbrown::HashTable;
 use meetpoint_proto::PresenceId;
+use meetpoint_stun::Payload;
 
 use crate::auth::Credential;
 use crate::five_tuple::FiveTuple;
@@ -56,7 +57,7 @@ pub(crate) enum Due {
     Open(Key),
 }
 
-/// A command for the shell about a relay socket or an offload.
+/// A command for the shell about a relay socket, an offload or a client.
 pub(super) enum Order {
     Open { id: RelayId, bind: SocketAddr },
     Close { id: RelayId, lease: PortLease },
@@ -64,6 +65,7 @@ pub(super) enum Order {
     StartOffload { id: OffloadId, offload: Box<Offload> },
     StopOffload { id: OffloadId },
     CloseStream(FiveTuple),
+    Transmit { to: FiveTuple, payload: Box<Payload> },
     ToShard { shard: ShardId, message: ShardMessage },
 }
 
@@ -162,6 +164,9 @@ impl AllocationTable {
             Order::ToShard { shard, message } => Output::ToShard { shard, message },
             Order::StartOffload { id, offload } => Output::StartOffload { id, offload },
             Order::StopOffload { id } => Output::StopOffload { id },
+            Order::Transmit { to: FiveTuple { listener, local, client }, payload } => {
+                Output::Transmit { listener, local, to: client, payload: *payload }
+            }
             Order::CloseStream(FiveTuple { listener, client, .. }) => {
                 Output::CloseStream { listener, client }
             }

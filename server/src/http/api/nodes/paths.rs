@@ -8,7 +8,7 @@ use std::time::Instant;
 use axum::Json;
 use axum::extract::State;
 use meetpoint_broker::{Broker, PairAttempt, PresenceView, RefusedView};
-use meetpoint_proto::explain::{self, Attempt, BlackHole, Evidence, Outcome, Party};
+use meetpoint_proto::explain::{self, Attempt, BlackHole, Evidence, Outcome, Party, RateLimited};
 use meetpoint_proto::wire::{CandidateKind, TicketOutcome};
 use meetpoint_proto::{ClusterName, Filtering, Mapping, NatBehavior, NetworkClass, NodeId, NodeName};
 use serde::Serialize;
@@ -98,6 +98,7 @@ struct PairState {
     refused: [Option<RefusedView>; 2],
     attempts: Vec<PairAttempt>,
     black_hole: Option<BlackHole>,
+    rate_limited: Option<RateLimited>,
 }
 
 impl PairState {
@@ -167,7 +168,8 @@ fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Opti
         None => broker.refused_by_name(cluster, &words[at].parse().ok()?).cloned(),
     });
     let black_hole = id(0).zip(id(1)).and_then(|(a, b)| broker.black_hole(cluster, a, b));
-    PairState { present, refused, attempts, black_hole }
+    let rate_limited = id(0).zip(id(1)).and_then(|(a, b)| broker.rate_limited(cluster, a, b));
+    PairState { present, refused, attempts, black_hole, rate_limited }
 }
 
 impl PairNode {
@@ -218,6 +220,9 @@ impl PairView {
         let mut text = explain::sentence(&evidence);
         if let Some(black_hole) = known.black_hole {
             text = format!("{text}; but {}", black_hole.explanation());
+        }
+        if let Some(limited) = known.rate_limited.and_then(|limited| limited.explanation(Instant::now())) {
+            text = format!("{text}; {limited}");
         }
         if known.has_unused_ipv6() {
             text += "; both nodes have IPv6 but reach the server over IPv4 (giving the server an \
