@@ -344,6 +344,8 @@ impl Driver {
         self.fetched.close();
         // Messages that are queued on the control channel are still sent. Whatever arrives is dropped.
         self.control.close();
+        // A channel that is still opening waits for the reply to one of these events.
+        while self.control.try_recv().is_ok() {}
         self.probed.close();
         self.tried.close();
         self.parts.quic.drained().await;
@@ -419,7 +421,19 @@ impl Driver {
             return;
         }
         match event {
-            ControlEvent::Opened { local, remote, seeds, is_polling } => {
+            ControlEvent::Connected { local, binding, reply } => {
+                // A new network restarts the attempt, which should happen before the node joins.
+                self.report_interfaces();
+                self.perform();
+                if number == self.channel_number {
+                    // The channel may have been cancelled.
+                    let _ = reply.send(self.parts.agent.early_join(Instant::now(), local, binding));
+                }
+            }
+            ControlEvent::Opened { local, remote, seeds, is_polling, has_early_join } => {
+                if !has_early_join {
+                    self.parts.agent.cancel_early_join();
+                }
                 self.parts.shared.set_polls(is_polling);
                 // Add the seeds before the server can tell this node to join elsewhere.
                 seeds.into_iter().for_each(|seed| self.heard_of(&SourceEvent::of_seed(seed)));

@@ -61,7 +61,7 @@ impl Broker {
         self.heard(now, conn);
         let Some(state) = self.conns.get(&conn) else { return };
         match (&state.phase, message) {
-            (Phase::Greeting, ClientMessage::Hello(hello)) => self.handle_hello(now, conn, *hello),
+            (Phase::Greeting, ClientMessage::Hello(hello)) => self.handle_hello(now, conn, *hello, None),
             (Phase::Challenged(_), ClientMessage::Proof(proof)) => self.handle_proof(now, conn, proof),
             (Phase::Resuming(_), ClientMessage::Leave) => self.abandon(now, conn),
             (Phase::Resuming(_), _) => {}

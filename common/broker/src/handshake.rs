@@ -6,6 +6,9 @@
 //! node is identified by its signature alone. Once the registry has stored the join, the broker
 //! sends `welcome` and starts the session.
 //!
+//! A node may send its proof together with `hello`, signed over the TLS channel binding. If the
+//! broker cannot use that proof, it ignores it and challenges the node as usual.
+//!
 //! The cluster's *home server* holds its private key. A node can also join through a *foreign
 //! server*, which has only the public key, and is then called a *visitor*. Visitors must already
 //! have a membership certificate. A foreign server never receives proofs for join tokens or cluster
@@ -19,9 +22,10 @@ use meetpoint_proto::id::{Nonce, ResumeToken};
 use meetpoint_proto::join::{Domain, Transcript};
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::rules::Admission;
+use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
-    CertificateText, Challenge, Hello, MAX_SECRETS, MAX_TEXT_LEN, PROTOCOL_VERSION, Proof, Refusal,
-    ServerMessage, TAKES_PEER_NOTICE, Welcome,
+    CertificateText, Challenge, EarlyJoin, Hello, MAX_SECRETS, MAX_TEXT_LEN, PROTOCOL_VERSION, Proof,
+    Refusal, ServerMessage, TAKES_PEER_NOTICE, Welcome,
 };
 use meetpoint_proto::{
     Capability, Certificate, ClusterName, Code, EffectiveNetwork, NodeName, PresenceId, PublicKey, addr,
@@ -40,8 +44,27 @@ use crate::{Broker, millis};
 const APPROVAL_RETRY_MS: u64 = 5_000;
 
 impl Broker {
+    /// Handles the messages from the request that opened a connection.
+    pub(crate) fn handle_early_join(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        EarlyJoin { hello, proof }: EarlyJoin,
+        binding: Option<ChannelBinding>,
+    ) {
+        if self.conns.get(&conn).is_some_and(|state| matches!(state.phase, Phase::Greeting)) {
+            self.handle_hello(now, conn, *hello, proof.zip(binding));
+        }
+    }
+
     /// Handles a `hello` message by either challenging or rejecting the node.
-    pub(crate) fn handle_hello(&mut self, now: Instant, conn: ConnId, hello: Hello) {
+    pub(crate) fn handle_hello(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        hello: Hello,
+        early_proof: Option<(Proof, ChannelBinding)>,
+    ) {
         match self.check_hello(conn, &hello) {
             Err(refusal) => {
                 if refusal.code == Code::LoopbackInPublicCluster
@@ -53,8 +76,37 @@ impl Broker {
                 self.hello_refused(now, conn, &hello, &refusal);
                 self.refuse(now, conn, refusal);
             }
-            Ok(validated) => self.issue_challenge(now, conn, hello, validated),
+            Ok(validated) => {
+                let verified = early_proof.and_then(|(proof, binding)| {
+                    self.verify_early_proof(now, &validated.cluster, &hello, proof, binding)
+                });
+                self.issue_challenge(now, conn, hello, validated, verified);
+            }
         }
+    }
+
+    /// Verifies the node's signature in an early proof. Returns `None` if the node has to respond
+    /// to a challenge instead.
+    ///
+    /// An invalid signature is not a failed join, because a proxy that terminates TLS gives the
+    /// node and the server different channel bindings.
+    fn verify_early_proof(
+        &mut self,
+        now: Instant,
+        cluster: &ClusterName,
+        hello: &Hello,
+        proof: Proof,
+        binding: ChannelBinding,
+    ) -> Option<VerifiedProof> {
+        let cluster = self.clusters.get(cluster)?;
+        // The node may have abandoned a delayed request and joined on another connection. That
+        // request must not replace the newer session.
+        let is_online = cluster.members.contains_key(&hello.node_id);
+        if is_online || cluster.config.home.is_some() || hello.revision == 0 || self.is_failing_over(now) {
+            return None;
+        }
+
+        VerifiedProof::new(Transcript::for_channel(hello, binding), proof)
     }
 
     /// Runs all checks that need no cryptography.
@@ -107,7 +159,17 @@ impl Broker {
     }
 
     /// Builds the transcript and sends `challenge` in response to a valid `hello`.
-    fn issue_challenge(&mut self, now: Instant, conn: ConnId, mut hello: Hello, validated: ValidatedHello) {
+    ///
+    /// With an `early_proof`, admission starts immediately. The node still needs the challenge to
+    /// verify `welcome`.
+    fn issue_challenge(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        mut hello: Hello,
+        validated: ValidatedHello,
+        early_proof: Option<VerifiedProof>,
+    ) {
         if hello.revision == 0 {
             // These fields cannot be trusted, because a revision 0 transcript does not cover them.
             hello.pass = None;
@@ -133,7 +195,8 @@ impl Broker {
         };
         let nonce = Nonce::from_bytes(self.random());
         let presence = PresenceId::from_bytes(self.random());
-        let challenge = Challenge::new(nonce, cluster_key, server_key);
+        let challenge =
+            Challenge { proven: early_proof.is_some(), ..Challenge::new(nonce, cluster_key, server_key) };
         let transcript = Transcript::new(&hello, &challenge);
 
         let rights = Rights::default();
@@ -143,10 +206,26 @@ impl Broker {
             state.phase = Phase::Challenged(Box::new(joining));
             self.send_challenge(now, conn, node, challenge);
         }
+
+        if let Some(proof) = early_proof {
+            self.accept_proof(now, conn, proof);
+        }
     }
 
     /// Verifies a `proof` message and then either continues with admission or rejects the node.
     pub(crate) fn handle_proof(&mut self, now: Instant, conn: ConnId, proof: Proof) {
+        let Some(Phase::Challenged(joining)) = self.conns.get(&conn).map(|state| &state.phase) else {
+            return;
+        };
+
+        match VerifiedProof::new(joining.transcript.clone(), proof) {
+            Some(proof) => self.accept_proof(now, conn, proof),
+            None => self.refuse(now, conn, Refusal::new(Code::BadSignature)),
+        }
+    }
+
+    /// Continues with admission after the node has proven its key, or rejects the node.
+    fn accept_proof(&mut self, now: Instant, conn: ConnId, proof: VerifiedProof) {
         let Some(state) = self.conns.get_mut(&conn) else { return };
         let Phase::Challenged(mut joining) = std::mem::replace(&mut state.phase, Phase::Greeting) else {
             return;
@@ -215,13 +294,9 @@ impl Broker {
         now: Instant,
         source: IpAddr,
         joining: &Joining,
-        proof: Proof,
+        proof: VerifiedProof,
     ) -> Result<Rights, Refusal> {
         let node = joining.hello.node_id;
-        if !joining.transcript.verify(Domain::Node, &PublicKey::from(node), &proof.node) {
-            return Err(Refusal::new(Code::BadSignature));
-        }
-
         let cluster =
             self.clusters.get(&joining.cluster).ok_or_else(|| Refusal::new(Code::UnknownCluster))?;
         let now_s = self.unix_ms(now) / 1000;
@@ -463,6 +538,20 @@ struct ValidatedHello {
     capabilities: Vec<Capability>,
 }
 
+/// A proof with a valid node signature. The registry verifies the credentials in it.
+struct VerifiedProof {
+    /// The transcript that the proof covers.
+    transcript: Transcript,
+    proof: Proof,
+}
+
+impl VerifiedProof {
+    fn new(transcript: Transcript, proof: Proof) -> Option<Self> {
+        let is_valid = transcript.verify(Domain::Node, &PublicKey::from(transcript.node()), &proof.node);
+        is_valid.then_some(Self { transcript, proof })
+    }
+}
+
 /// Checks that the credentials in `hello` do not exceed the size limits and that a visitor has
 /// included its certificate.
 ///
@@ -482,7 +571,8 @@ fn check_credentials(cluster: &ClusterConfig, hello: &Hello) -> Result<(), Refus
 
 /// Collects the credentials for the registry to verify. Returns `None` if the node has not
 /// presented any.
-fn admission_proof(joining: &Joining, proof: Proof) -> Result<Option<AdmissionProof>, Refusal> {
+fn admission_proof(joining: &Joining, proof: VerifiedProof) -> Result<Option<AdmissionProof>, Refusal> {
+    let VerifiedProof { transcript, proof } = proof;
     let Hello { token, resume, secrets, .. } = &joining.hello;
     if secrets.len() != proof.secrets.len() {
         return Err(
@@ -497,7 +587,6 @@ fn admission_proof(joining: &Joining, proof: Proof) -> Result<Option<AdmissionPr
         return Ok(None);
     }
 
-    let transcript = joining.transcript.clone();
     Ok(Some(AdmissionProof { transcript, resume: *resume, token, secrets }))
 }
 

@@ -198,6 +198,7 @@ impl Broker {
             Input::Resumable { conn } => self.update_conn(conn, |state| state.is_resumable = true),
             Input::Holder { conn, report } => self.holder_reported(now, conn, report),
             Input::Resume { conn, record } => self.resume(now, conn, *record),
+            Input::EarlyJoin { conn, join, binding } => self.handle_early_join(now, conn, *join, binding),
             Input::Message { conn, message } => self.message(now, conn, message),
             Input::Malformed { conn, error } => self.refuse(now, conn, error.refusal()),
             Input::Closed { conn, cause } => self.closed(now, conn, cause),

@@ -160,6 +160,11 @@ impl Broker {
         }
     }
 
+    /// Returns whether new joins may have to wait for the members of a failed leader.
+    pub(crate) fn is_failing_over(&mut self, now: Instant) -> bool {
+        self.running_returns(now).is_some_and(|returns| returns.is_failover)
+    }
+
     /// Sends a challenge, or defers it. The node has not proven its key yet, but a false one gains only an earlier refusal.
     pub(crate) fn send_challenge(&mut self, now: Instant, conn: ConnId, node: NodeId, challenge: Challenge) {
         if let Some(returns) = self.running_returns(now)

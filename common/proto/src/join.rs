@@ -16,12 +16,16 @@
 //!
 //! An attacker can force the older format by stripping the revision from both messages. Both sides
 //! then ignore the unsigned fields from later revisions.
+//!
+//! A node that sends its proof before it has received a challenge signs a separate
+//! [channel transcript](Transcript::for_channel).
 
 use ed25519_dalek::{Signer, SigningKey};
 use hmac::Mac as _;
 
 use crate::id::{Mac, NodeId, PublicKey, Signature, TokenId};
 use crate::secret::SecretKey;
+use crate::secret::channel::ChannelBinding;
 #[cfg(doc)]
 use crate::wire::REVISION;
 use crate::wire::{Challenge, Hello};
@@ -47,6 +51,8 @@ enum Format {
     Fields,
     /// Covers the digests of both frames.
     Frames,
+    /// Covers the digest of `hello` and the TLS channel binding.
+    Channel,
 }
 
 impl Domain {
@@ -61,6 +67,10 @@ impl Domain {
             (Format::Frames, Self::Admission) => b"meetpoint/v1/join/frames/admission",
             (Format::Frames, Self::Secret) => b"meetpoint/v1/join/frames/secret",
             (Format::Frames, Self::Welcome) => b"meetpoint/v1/join/frames/welcome",
+            (Format::Channel, Self::Node) => b"meetpoint/v1/join/channel/node",
+            (Format::Channel, Self::Admission) => b"meetpoint/v1/join/channel/admission",
+            (Format::Channel, Self::Secret) => b"meetpoint/v1/join/channel/secret",
+            (Format::Channel, Self::Welcome) => b"meetpoint/v1/join/channel/welcome",
         }
     }
 }
@@ -89,6 +99,19 @@ impl Transcript {
         };
 
         Self { format, body, node: hello.node_id, token: hello.token }
+    }
+
+    /// Builds the transcript for the proof in an [`EarlyJoin`](crate::wire::EarlyJoin).
+    ///
+    /// The channel binding takes the place of the challenge. It depends on the server's random TLS
+    /// key share, so the proof is only valid on the connection for which it was made.
+    #[must_use]
+    pub fn for_channel(hello: &Hello, binding: ChannelBinding) -> Self {
+        let mut body = Vec::with_capacity(80);
+        field(&mut body, &hello.frame_digest());
+        field(&mut body, &binding.to_bytes());
+
+        Self { format: Format::Channel, body, node: hello.node_id, token: hello.token }
     }
 
     /// Returns the ID of the joining node.

@@ -10,6 +10,7 @@
 //! The wire types contain unvalidated strings, which the state machines convert to domain types.
 
 mod digest;
+mod early_join;
 mod handshake;
 mod introduction;
 mod lease;
@@ -33,6 +34,7 @@ use crate::id::{DialBackNonce, Fingerprint, NodeId, PresenceId, Signature, Ticke
 use crate::network::{EffectiveNetwork, Evidence, NatBehavior, NetworkClass};
 
 pub use self::digest::FrameDigest;
+pub use self::early_join::{EARLY_JOIN_HEADER, EarlyJoin};
 pub use self::handshake::{Challenge, Hello, Pass, Profile, ProfileError, Proof, Welcome};
 pub use self::introduction::{Candidate, CandidateKind, Introduction, PortWindow};
 pub use self::lease::{

@@ -38,7 +38,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::explain::BlackHole;
-use meetpoint_proto::wire::{ClientMessage, MAX_TEXT_LEN, MemberReport, PeerInfo, ServerMessage, StunAccess};
+use meetpoint_proto::secret::channel::ChannelBinding;
+use meetpoint_proto::wire::{
+    ClientMessage, EarlyJoin, MAX_TEXT_LEN, MemberReport, PeerInfo, ServerMessage, StunAccess,
+};
 use meetpoint_proto::{Capability, NodeId, NodeName, Timers, addr};
 use meetpoint_stun::is_channel_data;
 
@@ -256,6 +259,26 @@ impl Agent {
     #[must_use]
     pub fn server_unix_ms(&self, now: Instant) -> Option<u64> {
         self.membership.as_ref().map(|membership| membership.clock.unix_ms(now))
+    }
+
+    /// Returns the handshake messages to send with the request that opens the control connection.
+    ///
+    /// Calling this is optional, and saves up to two round trips. The server must already be
+    /// authenticated. `local` and `binding` describe the TLS connection that carries the request.
+    #[must_use]
+    pub fn early_join(
+        &mut self,
+        now: Instant,
+        local: SocketAddr,
+        binding: Option<ChannelBinding>,
+    ) -> Option<EarlyJoin> {
+        self.control.early_join(&mut self.env, now, local, binding)
+    }
+
+    /// Discards the result of [`Agent::early_join`]. Call this before [`Input::ControlOpened`] if
+    /// the connection was opened by a request without those messages.
+    pub fn cancel_early_join(&mut self) {
+        self.control.cancel_early_join();
     }
 
     /// Takes an input; then poll the outputs.

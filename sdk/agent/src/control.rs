@@ -16,8 +16,10 @@ use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
 use meetpoint_proto::id::ResumeToken;
+use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
-    CertificateText, ClientMessage, Refusal, Renewal, Resumption, RevocationText, ServerMessage, StunAccess,
+    CertificateText, ClientMessage, EarlyJoin, Refusal, Renewal, Resumption, RevocationText, ServerMessage,
+    StunAccess,
 };
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, NatBehavior, PublicKey};
 use rand_chacha::rand_core::Rng;
@@ -176,6 +178,8 @@ enum State {
 #[derive(Debug)]
 pub(crate) struct Control {
     state: State,
+    /// The handshake of an early join, until its connection has opened.
+    early: Option<Box<Handshake>>,
     backoff: Backoff,
     /// The cluster key that servers must present, once it is known.
     pinned_key: Option<PublicKey>,
@@ -207,6 +211,7 @@ impl Control {
 
         Self {
             state,
+            early: None,
             backoff,
             pinned_key,
             was_member: false,
@@ -348,8 +353,32 @@ impl Control {
             race_at: Some(now + CONNECTION_ATTEMPT_DELAY),
             is_confirmed: false,
         };
+        self.early = None;
         self.is_intercepted = false;
         self.offline_since.get_or_insert(now);
+    }
+
+    /// Starts the handshake before the connection has opened. See [`crate::Agent::early_join`].
+    pub(crate) fn early_join(
+        &mut self,
+        env: &mut Env,
+        now: Instant,
+        local: SocketAddr,
+        binding: Option<ChannelBinding>,
+    ) -> Option<EarlyJoin> {
+        if !matches!(self.state, State::Opening { .. }) {
+            return None;
+        }
+
+        let mut handshake = Handshake::new(env, now, addr::unmap(local).ip(), self.servers.resume());
+        let join = handshake.early_join(env, self.pinned_key, binding)?;
+        self.early = Some(Box::new(handshake));
+        Some(join)
+    }
+
+    /// Discards the handshake of an early join.
+    pub(crate) fn cancel_early_join(&mut self) {
+        self.early = None;
     }
 
     /// Handles a newly opened connection by starting the handshake.
@@ -359,8 +388,11 @@ impl Control {
         }
 
         let local = addr::unmap(local).ip();
-        let server = addr::unmap(server).ip();
-        let handshake = Box::new(Handshake::open(env, now, local, server, self.servers.resume()));
+        let resume = self.servers.resume();
+        let mut handshake =
+            self.early.take().unwrap_or_else(|| Box::new(Handshake::new(env, now, local, resume)));
+
+        handshake.start(env, now, addr::unmap(server).ip());
         self.state = State::Handshake { deadline: now + HANDSHAKE_TIMEOUT, handshake };
     }
 

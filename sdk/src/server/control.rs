@@ -9,15 +9,16 @@ use std::time::Duration;
 
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use meetpoint_agent::Trial;
-use meetpoint_proto::wire::{self, ClientMessage, ServerMessage};
-use tokio::sync::mpsc;
+use meetpoint_proto::secret::channel::ChannelBinding;
+use meetpoint_proto::wire::{self, ClientMessage, EarlyJoin, ServerMessage};
 use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::portal;
 use super::stream::{OpenError, OpenOptions};
-use super::transport::{self, Transport};
+use super::transport::{self, EarlyJoinSource, Transport};
 use super::websocket::Control;
 
 /// The capacity of the outgoing queue. The agent only sends a few messages at a time, so a full
@@ -30,8 +31,21 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// An event that a channel reports to the driver.
 #[derive(Debug)]
 pub(crate) enum ControlEvent {
+    /// TLS has authenticated the server. The channel waits for the messages to include in its
+    /// upgrade request, and continues without them if `reply` is dropped.
+    Connected {
+        local: SocketAddr,
+        binding: Option<ChannelBinding>,
+        reply: oneshot::Sender<Option<EarlyJoin>>,
+    },
     /// The channel has opened. `seeds` contains the URLs of any other seeds that the server listed.
-    Opened { local: SocketAddr, remote: SocketAddr, seeds: Vec<String>, is_polling: bool },
+    Opened {
+        local: SocketAddr,
+        remote: SocketAddr,
+        seeds: Vec<String>,
+        is_polling: bool,
+        has_early_join: bool,
+    },
     /// A message was received from the server.
     Message(ServerMessage),
     /// The channel has closed or failed to open. In the latter case, this contains the error.
@@ -60,7 +74,8 @@ impl Channel {
         let (outgoing, messages) = mpsc::channel(OUTGOING_QUEUE);
 
         let task = async move {
-            let open_error = match transport::open(&options, polling_first).await {
+            let early = ask_driver(channel_id, &events);
+            let open_error = match transport::open(&options, polling_first, Some(early)).await {
                 Ok(Transport::WebSocket(control)) => {
                     run_websocket(*control, messages, channel_id, &events).boxed().await;
                     None
@@ -71,6 +86,7 @@ impl Channel {
                         remote: polling.remote,
                         seeds: polling.seeds.clone(),
                         is_polling: true,
+                        has_early_join: false,
                     };
                     if events.send((channel_id, opened)).await.is_ok() {
                         let events = &events;
@@ -100,9 +116,20 @@ impl Channel {
     }
 }
 
+/// Returns a source that requests the early join from the driver.
+fn ask_driver(channel_id: u64, events: &mpsc::Sender<(u64, ControlEvent)>) -> EarlyJoinSource<'_> {
+    Box::new(move |local, binding| {
+        Box::pin(async move {
+            let (reply, response) = oneshot::channel();
+            events.send((channel_id, ControlEvent::Connected { local, binding, reply })).await.ok()?;
+            response.await.ok()?
+        })
+    })
+}
+
 /// Probes a server by opening a control channel and closing it immediately.
 pub(crate) async fn probe_server(options: OpenOptions) -> Trial {
-    let is_leaderless = match transport::open(&options, false).await {
+    let is_leaderless = match transport::open(&options, false, None).await {
         Ok(Transport::Polling(polling)) => {
             let is_leaderless = polling.is_leaderless;
             polling.close().await;
@@ -141,13 +168,10 @@ async fn run_websocket(
     channel_id: u64,
     events: &mpsc::Sender<(u64, ControlEvent)>,
 ) {
-    let Control { mut socket, local, remote, secure, seeds, .. } = control;
+    let Control { mut socket, local, remote, secure, seeds, has_early_join, .. } = control;
     tracing::debug!(%local, %remote, secure, "control channel opened");
-    if events
-        .send((channel_id, ControlEvent::Opened { local, remote, seeds, is_polling: false }))
-        .await
-        .is_err()
-    {
+    let opened = ControlEvent::Opened { local, remote, seeds, is_polling: false, has_early_join };
+    if events.send((channel_id, opened)).await.is_err() {
         return;
     }
 

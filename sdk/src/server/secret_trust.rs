@@ -113,11 +113,11 @@ pub(crate) fn differs(answer: &HeaderMap) -> bool {
     answer.get(PROOF_HEADER).is_some_and(|proof| proof == DIFFERS)
 }
 
-/// The channel on which the server has to prove the secret; `None` if the channel is not of TLS 1.3.
-pub(crate) fn unproven(tls: &ClientConnection, fingerprint: Fingerprint) -> Option<Unproven> {
+/// Returns the channel binding of a connection, or `None` if it does not use TLS 1.3.
+pub(crate) fn channel_binding(tls: &ClientConnection) -> Option<ChannelBinding> {
     if tls.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
         return None;
     }
     let exported = tls.export_keying_material([0; ChannelBinding::LEN], EXPORTER_LABEL, None).ok()?;
-    Some(Unproven { binding: ChannelBinding::from_bytes(exported), fingerprint })
+    Some(ChannelBinding::from_bytes(exported))
 }

@@ -17,6 +17,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 pub(crate) use meetpoint_io::ByteStream;
 use meetpoint_proto::id::Fingerprint;
+use meetpoint_proto::secret::channel::ChannelBinding;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, timeout_at};
@@ -89,6 +90,8 @@ pub(crate) struct Link {
     pub(crate) remote: SocketAddr,
     /// Whether TLS protects it.
     pub(crate) secure: bool,
+    /// The channel binding, if the stream uses TLS 1.3.
+    pub(crate) binding: Option<ChannelBinding>,
     /// The server still has to prove the cluster secret, before anything is said on the stream.
     pub(crate) unproven: Option<Unproven>,
 }
@@ -213,17 +216,18 @@ pub(crate) fn connect_with_deadline(
         let stays_local = !secure && !options.insecure_http;
         let Connected { tcp, local, remote } =
             tcp::connect(&options.egress, server, secure, stays_local, deadline).await?;
-        let (stream, unproven): (Box<dyn ByteStream>, _) = if secure {
+        let (stream, binding, unproven): (Box<dyn ByteStream>, _, _) = if secure {
             let opened =
                 match timeout_at(deadline, secured(options, tcp)).await.map_err(late(OpenStage::Tls))? {
                     Ok(opened) => opened,
                     Err(error) => return Err(seed::diagnose(options, error, deadline).await),
                 };
-            (Box::new(opened.0), opened.1)
+            let binding = secret_trust::channel_binding(opened.0.get_ref().1);
+            (Box::new(opened.0), binding, opened.1)
         } else {
-            (tcp, None)
+            (tcp, None, None)
         };
-        Ok(Link { stream, local, remote, secure, unproven })
+        Ok(Link { stream, local, remote, secure, binding, unproven })
     })
 }
 
@@ -267,8 +271,8 @@ async fn secured(
     let Some(fingerprint) = unverified.filter(|found| !options.secrets.has_proven(*found)) else {
         return Ok((stream, None));
     };
-    match secret_trust::unproven(stream.get_ref().1, fingerprint) {
-        Some(unproven) => Ok((stream, Some(unproven))),
+    match secret_trust::channel_binding(stream.get_ref().1) {
+        Some(binding) => Ok((stream, Some(Unproven { binding, fingerprint }))),
         None => Err(OpenError::SecretUnproven { server: options.server.clone() }),
     }
 }

@@ -4,9 +4,12 @@
 //! WebSockets. Each new channel tries a WebSocket again, because the machine may have moved to
 //! another network. If both transports fail, the WebSocket error is reported.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, select_ok};
+use meetpoint_proto::secret::channel::ChannelBinding;
+use meetpoint_proto::wire::EarlyJoin;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::polling::{self, Polling};
@@ -25,16 +28,23 @@ pub(crate) enum Transport {
     Polling(Box<Polling>),
 }
 
+/// Returns the early join for a connection with this local address and channel binding.
+pub(crate) type EarlyJoinSource<'a> =
+    Box<dyn FnOnce(SocketAddr, Option<ChannelBinding>) -> BoxFuture<'a, Option<EarlyJoin>> + Send + 'a>;
+
 /// Opens a control channel.
 ///
 /// Set `polling_first` on networks where a WebSocket opens but never delivers any messages.
+/// `early` is only used for the first upgrade request, and only after TLS has authenticated the
+/// server.
 ///
 /// # Errors
 /// See [`OpenError`].
-pub(crate) fn open(
-    options: &OpenOptions,
+pub(crate) fn open<'a>(
+    options: &'a OpenOptions,
     polling_first: bool,
-) -> BoxFuture<'_, Result<Transport, OpenError>> {
+    early: Option<EarlyJoinSource<'a>>,
+) -> BoxFuture<'a, Result<Transport, OpenError>> {
     Box::pin(async move {
         let deadline = Instant::now() + OPEN_TIMEOUT;
         if polling_first && let Some(polling) = polling::open(options, deadline).await? {
@@ -42,7 +52,12 @@ pub(crate) fn open(
         }
 
         let link = connect_with_deadline(options, deadline).await?;
-        let mut upgrade = websocket::upgrade_with_deadline(options, link, deadline);
+        let early = match early {
+            Some(source) if link.secure && link.unproven.is_none() => source(link.local, link.binding).await,
+            _ => None,
+        };
+
+        let mut upgrade = websocket::upgrade_with_deadline(options, link, early, deadline);
         let delayed_polling = async {
             sleep(UPGRADE_DELAY).await;
             let started = Instant::now();

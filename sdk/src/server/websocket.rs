@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 
 use futures_util::future::BoxFuture;
 use meetpoint_proto::secret::channel::PROOF_HEADER;
-use meetpoint_proto::wire::LEADERLESS_HEADER;
+use meetpoint_proto::wire::{EARLY_JOIN_HEADER, EarlyJoin, LEADERLESS_HEADER};
 use tokio::time::{Instant, timeout_at};
 use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -46,6 +46,8 @@ pub(crate) struct Control {
     pub(crate) seeds: Vec<String>,
     /// Whether the server is running without a leader.
     pub(crate) is_leaderless: bool,
+    /// Whether the upgrade request contained an [`EarlyJoin`].
+    pub(crate) has_early_join: bool,
 }
 
 impl std::fmt::Debug for Control {
@@ -65,19 +67,20 @@ pub(crate) async fn open(options: &OpenOptions) -> Result<Control, OpenError> {
 /// Like [`open`], but with an explicit deadline.
 async fn open_with_deadline(options: &OpenOptions, deadline: Instant) -> Result<Control, OpenError> {
     let link = connect_with_deadline(options, deadline).await?;
-    upgrade_with_deadline(options, link, deadline).await
+    upgrade_with_deadline(options, link, None, deadline).await
 }
 
 /// Upgrades an established connection to a WebSocket, or fails when the deadline passes.
 pub(crate) fn upgrade_with_deadline(
     options: &OpenOptions,
     link: Link,
+    early: Option<EarlyJoin>,
     deadline: Instant,
 ) -> BoxFuture<'_, Result<Control, OpenError>> {
     Box::pin(async move {
         let server = &options.server;
         let timed_out = |_elapsed| OpenError::TimedOut { server: server.clone(), stage: OpenStage::Upgrade };
-        timeout_at(deadline, upgrade(options, link)).await.map_err(timed_out)?
+        timeout_at(deadline, upgrade(options, link, early)).await.map_err(timed_out)?
     })
 }
 
@@ -101,8 +104,8 @@ pub(super) fn request(server: &ServerUrl) -> tungstenite::Result<tungstenite::ha
 
 /// Performs the WebSocket handshake. If the server has not been authenticated yet, both sides also
 /// prove that they know the cluster secret.
-async fn upgrade(options: &OpenOptions, link: Link) -> Result<Control, OpenError> {
-    let Link { stream, local, remote, secure, unproven } = link;
+async fn upgrade(options: &OpenOptions, link: Link, early: Option<EarlyJoin>) -> Result<Control, OpenError> {
+    let Link { stream, local, remote, secure, unproven, .. } = link;
     let server = &options.server;
     let upgrade_error = |source| OpenError::Upgrade { server: server.clone(), source: Box::new(source) };
 
@@ -114,6 +117,12 @@ async fn upgrade(options: &OpenOptions, link: Link) -> Result<Control, OpenError
         request.headers_mut().insert(PROOF_HEADER, proofs);
     }
 
+    let early = early.and_then(|join| HeaderValue::try_from(join.into_header()?).ok());
+    let has_early_join = early.is_some();
+    if let Some(value) = early {
+        request.headers_mut().insert(EARLY_JOIN_HEADER, value);
+    }
+
     match client_async_with_config(request, stream, Some(config())).await {
         Ok((socket, response)) => {
             let seeds = match unproven {
@@ -121,7 +130,7 @@ async fn upgrade(options: &OpenOptions, link: Link) -> Result<Control, OpenError
                 None => Vec::new(),
             };
             let is_leaderless = response.headers().contains_key(LEADERLESS_HEADER);
-            Ok(Control { socket, local, remote, secure, seeds, is_leaderless })
+            Ok(Control { socket, local, remote, secure, seeds, is_leaderless, has_early_join })
         }
         Err(tungstenite::Error::Http(response)) if secret_trust::differs(response.headers()) => {
             Err(OpenError::SecretDiffers { server: server.clone() })

@@ -40,13 +40,14 @@ use axum::http::header::{CONNECTION, HOST, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use hyper::upgrade::OnUpgrade;
-use meetpoint_broker::{ConnId, Disconnect};
+use meetpoint_broker::{ConnId, Disconnect, Input};
 use meetpoint_proto::Code;
 use meetpoint_proto::addr;
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
-    DecodeError, LEADERLESS_HEADER, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode,
+    DecodeError, EARLY_JOIN_HEADER, EarlyJoin, LEADERLESS_HEADER, MAX_FRAME_BYTES, Refusal, ServerMessage,
+    decode_client, encode,
 };
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite::{Error as SocketError, Message};
@@ -91,8 +92,10 @@ pub(super) async fn upgrade(
     let response_headers = handshake_headers(&app, source, binding, &headers).await?;
     let (response, pending) = upgrade.accept(response_headers);
 
+    let early = EarlyRequest::parse(&headers, binding.map(|Extension(binding)| binding));
+
     // Box the long-lived future, because each wrapper around it may double its size.
-    let task = Box::pin(serve(pending, app.clone(), addr::unmap(source), Route::new(via, hop)));
+    let task = Box::pin(serve(pending, app.clone(), addr::unmap(source), Route::new(via, hop), early));
     app.lifecycle.tasks.spawn(app.lifecycle.halt.clone().run_until_cancelled_owned(task));
 
     Ok(response)
@@ -118,8 +121,26 @@ async fn handshake_headers(
     Ok(headers)
 }
 
+/// The handshake messages that a node has included in its upgrade request.
+struct EarlyRequest {
+    join: Box<EarlyJoin>,
+    /// The text of the `hello` frame, which the node repeats once the WebSocket is open.
+    hello: String,
+    binding: Option<ChannelBinding>,
+}
+
+impl EarlyRequest {
+    /// Returns `None` if the header is missing or invalid. The node then joins as usual.
+    fn parse(headers: &HeaderMap, binding: Option<ChannelBinding>) -> Option<Box<Self>> {
+        let (join, hello) = EarlyJoin::from_header(headers.get(EARLY_JOIN_HEADER)?.to_str().ok()?)?;
+        Some(Box::new(Self { join: Box::new(join), hello, binding }))
+    }
+}
+
 /// The destination for messages from nodes: either the local broker or the link to the leader.
 trait Inbox {
+    /// Delivers the messages from the upgrade request.
+    async fn early(&self, conn: ConnId, request: &EarlyRequest) -> Result<(), Gone>;
     /// Delivers the contents of a text frame.
     async fn text(&self, conn: ConnId, text: &str) -> Result<(), Gone>;
     /// Reports a malformed or oversized frame.
@@ -127,6 +148,10 @@ trait Inbox {
 }
 
 impl Inbox for BrokerHandle {
+    async fn early(&self, conn: ConnId, request: &EarlyRequest) -> Result<(), Gone> {
+        self.tell(vec![Input::EarlyJoin { conn, join: request.join.clone(), binding: request.binding }]).await
+    }
+
     async fn text(&self, conn: ConnId, text: &str) -> Result<(), Gone> {
         match decode_client(text) {
             Ok(message) => self.message(conn, message).await,
@@ -185,7 +210,13 @@ impl Route {
 }
 
 /// Serves one control connection until it closes, then notifies the broker.
-async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
+async fn serve(
+    pending: OnUpgrade,
+    app: App,
+    source: SocketAddr,
+    route: Route,
+    early: Option<Box<EarlyRequest>>,
+) {
     let Some(socket) = Socket::open(pending).await else { return };
     let permit = match admit(&app, source, route.via.as_ref()) {
         Ok(permit) => permit,
@@ -194,7 +225,7 @@ async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route) {
     let Ok(connection) = Box::pin(app.broker.open(source, route.via.clone())).await else { return };
     let id = connection.id;
 
-    let cause = run_connection(&socket, Some(permit), connection, &app.broker).await;
+    let cause = run_connection(&socket, Some(permit), connection, &app.broker, early).await;
     drop(socket);
 
     let cause = Box::pin(route.verify(cause)).await;
@@ -210,10 +241,11 @@ async fn run_connection(
     mut permit: Option<JoinPermit>,
     connection: Connection,
     inbox: &impl Inbox,
+    early: Option<Box<EarlyRequest>>,
 ) -> Disconnect {
     let Connection { id, outbound, too_slow } = connection;
     let mut write = pin!(write_messages(socket, outbound, &mut permit));
-    let mut read = pin!(read_messages(socket, inbox, id));
+    let mut read = pin!(read_messages(socket, inbox, id, early));
 
     let end = tokio::select! {
         end = &mut read => {
@@ -318,10 +350,21 @@ enum ReadEnd {
 }
 
 /// Reads messages at a limited rate and forwards them to the inbox until the connection closes.
-async fn read_messages(socket: &Socket, inbox: &impl Inbox, conn: ConnId) -> ReadEnd {
+async fn read_messages(
+    socket: &Socket,
+    inbox: &impl Inbox,
+    conn: ConnId,
+    mut early: Option<Box<EarlyRequest>>,
+) -> ReadEnd {
+    if let Some(request) = &early
+        && Box::pin(inbox.early(conn, request)).await.is_err()
+    {
+        return ReadEnd::Closed;
+    }
+
     let mut bucket = TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL);
     loop {
-        let delivery = Box::pin(forward_to_inbox(socket.receive().await, inbox, conn));
+        let delivery = Box::pin(forward_to_inbox(socket.receive().await, inbox, conn, &mut early));
         if let Err(end) = delivery.await {
             return end;
         }
@@ -335,10 +378,13 @@ async fn read_messages(socket: &Socket, inbox: &impl Inbox, conn: ConnId) -> Rea
 
 /// Forwards a received message or a decoding error to the inbox. Returns an error if reading must
 /// stop.
+///
+/// The first text frame is dropped if it repeats the `hello` in `early`.
 async fn forward_to_inbox(
     received: Result<Message, SocketError>,
     inbox: &impl Inbox,
     conn: ConnId,
+    early: &mut Option<Box<EarlyRequest>>,
 ) -> Result<(), ReadEnd> {
     let delivered = match received {
         Err(SocketError::Io(error))
@@ -351,7 +397,10 @@ async fn forward_to_inbox(
         }
         Ok(Message::Close(_)) | Err(SocketError::Io(_)) => return Err(ReadEnd::Closed),
         Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => Ok(()),
-        Ok(Message::Text(text)) => inbox.text(conn, &text).await,
+        Ok(Message::Text(text)) => {
+            let is_repeated = early.take().is_some_and(|request| request.hello == text.as_str());
+            if is_repeated { Ok(()) } else { inbox.text(conn, &text).await }
+        }
         Ok(Message::Binary(_)) => {
             let error = DecodeError::Malformed("expected a text frame, got a binary frame".to_owned());
             inbox.invalid(conn, error).await

@@ -10,9 +10,10 @@ use ed25519_dalek::SigningKey;
 use meetpoint_proto::access::{Attributes, PassTerms, Rules};
 use meetpoint_proto::directory::Announcement;
 use meetpoint_proto::id::ResumeToken;
+use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
-    CertificateText, ClientMessage, DecodeError, PresenceRecord, Refusal, RelayState, RevocationText,
-    StunServer,
+    CertificateText, ClientMessage, DecodeError, EarlyJoin, PresenceRecord, Refusal, RelayState,
+    RevocationText, StunServer,
 };
 use meetpoint_proto::{
     Certificate, ClusterName, ClusterNetwork, Code, EffectiveNetwork, LeaseName, NodeId, NodeName,
@@ -67,6 +68,16 @@ pub enum Input {
         conn: ConnId,
         /// The report.
         report: HolderReport,
+    },
+    /// The request that opened a connection contained the node's first messages. Follows
+    /// [`Input::Opened`].
+    EarlyJoin {
+        /// The connection.
+        conn: ConnId,
+        /// The messages.
+        join: Box<EarlyJoin>,
+        /// The channel binding of the connection, if it uses TLS 1.3.
+        binding: Option<ChannelBinding>,
     },
     /// A control message arrived.
     Message {

@@ -192,6 +192,10 @@ pub struct Challenge {
     /// The server's [`REVISION`].
     #[serde(default, skip_serializing_if = "is_zero")]
     pub revision: u16,
+    /// The server has accepted the proof in the node's [`EarlyJoin`](super::EarlyJoin), so the node
+    /// must not send another one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub proven: bool,
     /// The digest of the frame that this message came in.
     #[serde(skip)]
     pub digest: FrameDigest,
@@ -201,7 +205,14 @@ impl Challenge {
     /// A challenge of this software's revision.
     #[must_use]
     pub fn new(nonce: Nonce, cluster_key: PublicKey, server_key: Option<PublicKey>) -> Self {
-        Self { nonce, cluster_key, server_key, revision: REVISION, digest: FrameDigest::default() }
+        Self {
+            nonce,
+            cluster_key,
+            server_key,
+            revision: REVISION,
+            proven: false,
+            digest: FrameDigest::default(),
+        }
     }
 }
 

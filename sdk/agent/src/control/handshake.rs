@@ -3,21 +3,26 @@
 //! The node sends `hello`, receives `challenge`, and responds with `proof`, which contains the
 //! node's signatures over the handshake transcript. The server replies with `welcome`, which
 //! contains its own signature and the node's membership certificate. The node verifies both.
+//!
+//! To save round trips, the node can [prepare](Handshake::early_join) its messages while the
+//! connection is still opening.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::id::{InstanceId, ResumeToken};
 use meetpoint_proto::join::{Domain, Transcript};
+use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
-    CertificateText, Challenge, ClientMessage, FrameDigest, Hello, MAX_SECRETS, PROTOCOL_VERSION, Proof,
-    REVISION, Refusal, TAKES_PERMITS, Welcome,
+    CertificateText, Challenge, ClientMessage, EarlyJoin, FrameDigest, Hello, MAX_SECRETS, PROTOCOL_VERSION,
+    Proof, REVISION, Refusal, TAKES_PERMITS, Welcome,
 };
 use meetpoint_proto::{
     Certificate, ClusterNetwork, ClusterSecret, Code, EffectiveNetwork, NodeId, Nonce, PublicKey,
 };
 
 use super::{IDLE_TIMEOUT_RANGE, WelcomeInfo, passes};
+use crate::api::UNKNOWN_SERVER_IP;
 use crate::env::{Env, ServerClock};
 
 /// The cap applied to a certificate's lifetime when computing timers. Adding an unbounded duration
@@ -33,7 +38,11 @@ pub(super) struct Handshake {
     /// The cluster secrets listed in `hello`, in the same order. They are copied because the
     /// application may replace its secrets during the handshake.
     secrets: Vec<ClusterSecret>,
+    /// When `hello` was last sent.
     started_at: Instant,
+    /// How long the server took to respond to the early join. This is zero if there was none.
+    early_round_trip: Duration,
+    has_early_proof: bool,
     challenge: Option<ChallengeState>,
 }
 
@@ -51,20 +60,55 @@ struct ChallengeState {
 }
 
 impl Handshake {
-    /// Starts the handshake by sending `hello`, with the resume token from an earlier session if
-    /// there is one.
-    pub(super) fn open(
-        env: &mut Env,
-        now: Instant,
-        local: IpAddr,
-        server: IpAddr,
-        resume: Option<ResumeToken>,
-    ) -> Self {
-        let hello = build_hello(env, local, resume);
-        env.send(ClientMessage::Hello(Box::new(hello.clone())));
+    /// Creates a handshake, with the resume token from an earlier session if there is one.
+    pub(super) fn new(env: &mut Env, now: Instant, local: IpAddr, resume: Option<ResumeToken>) -> Self {
+        Self {
+            local,
+            server: UNKNOWN_SERVER_IP,
+            hello: build_hello(env, local, resume),
+            secrets: offered_secrets(env).to_vec(),
+            started_at: now,
+            early_round_trip: Duration::ZERO,
+            has_early_proof: false,
+            challenge: None,
+        }
+    }
 
-        let secrets = offered_secrets(env).to_vec();
-        Self { local, server, hello, secrets, started_at: now, challenge: None }
+    /// Returns the messages for the request that opens the connection, or `None` if `hello`
+    /// contains a credential. Proxies may log request headers.
+    ///
+    /// The proof is left out if the node has to examine the challenge first. It must compare a
+    /// pinned cluster key before it uses a credential, and it must not give a foreign server a MAC
+    /// from which a weak cluster secret could be guessed.
+    pub(super) fn early_join(
+        &mut self,
+        env: &Env,
+        pinned_key: Option<PublicKey>,
+        binding: Option<ChannelBinding>,
+    ) -> Option<EarlyJoin> {
+        if self.hello.pass.is_some() || self.hello.resume.is_some() {
+            return None;
+        }
+
+        let proof = match binding {
+            Some(binding) if pinned_key.is_none() && self.secrets.is_empty() => {
+                Some(self.build_proof(env, &Transcript::for_channel(&self.hello, binding)))
+            }
+            _ => None,
+        };
+        self.has_early_proof = proof.is_some();
+
+        Some(EarlyJoin { hello: Box::new(self.hello.clone()), proof })
+    }
+
+    /// Sends `hello` on the open connection. This is also done after an early join, because the
+    /// server may not have received it.
+    pub(super) fn start(&mut self, env: &mut Env, now: Instant, server: IpAddr) {
+        self.server = server;
+        self.early_round_trip = now.saturating_duration_since(self.started_at);
+        self.started_at = now;
+
+        env.send(ClientMessage::Hello(Box::new(self.hello.clone())));
     }
 
     /// Checks that the server has presented the expected cluster key, then sends the node's proof.
@@ -88,7 +132,9 @@ impl Handshake {
         }
 
         let transcript = Transcript::new(&self.hello, challenge);
-        let round_trip = now.saturating_duration_since(self.started_at);
+        // The challenge for an early join arrives as soon as the connection opens.
+        let round_trip = now.saturating_duration_since(self.started_at).max(self.early_round_trip);
+        let is_proven = self.has_early_proof && challenge.proven;
         let proof = if server_key.is_some() {
             if pinned_key.is_none() || self.hello.certificate.is_none() {
                 let detail = "this node has no membership certificate; join the cluster's home server first";
@@ -98,13 +144,17 @@ impl Handshake {
             // A foreign server only needs the certificate and the node's signature. It must not
             // receive proofs of the join token or the cluster secrets.
             let node = transcript.sign(Domain::Node, &env.config.key);
-            Proof { node, admission: None, secrets: Vec::new() }
+            Some(Proof { node, admission: None, secrets: Vec::new() })
+        } else if is_proven {
+            None
         } else {
-            self.build_proof(env, &transcript)
+            Some(self.build_proof(env, &transcript))
         };
 
         self.challenge = Some(ChallengeState { round_trip, transcript, cluster_key, server_key, revision });
-        env.send(ClientMessage::Proof(proof));
+        if let Some(proof) = proof {
+            env.send(ClientMessage::Proof(proof));
+        }
         Ok(())
     }
 

@@ -30,8 +30,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS, Up};
-use crate::http::control::Inbox;
 use crate::http::control::secret_proof::Verdict;
+use crate::http::control::{EarlyRequest, Inbox};
 use crate::service::broker_channel::{Connection, Gone, MAX_WAITING_MESSAGES, Outgoing, queue};
 use crate::util::clock::millis;
 
@@ -374,6 +374,11 @@ impl HeldConnections {
 }
 
 impl Inbox for HeldConnections {
+    /// Only forwards `hello`, because the link has no message for a proof and its channel binding.
+    async fn early(&self, conn: ConnId, request: &EarlyRequest) -> Result<(), Gone> {
+        self.text(conn, &request.hello).await
+    }
+
     async fn text(&self, ConnId(id): ConnId, text: &str) -> Result<(), Gone> {
         let message = match self.intercept(id, text) {
             Handling::Done => return Ok(()),

@@ -30,7 +30,7 @@ use tower::ServiceExt as _;
 
 use super::HeldConnections;
 use crate::http::control::turn_socket;
-use crate::http::control::{Route, Socket, Upgrade, refuse, run_connection, secret_proof};
+use crate::http::control::{EarlyRequest, Route, Socket, Upgrade, refuse, run_connection, secret_proof};
 use crate::http::listener::arrival::{ByteStream, Security};
 use crate::http::listener::serve::MAX_HEAD_BYTES;
 use crate::http::middleware::problem::{self, Problem, ProblemCode};
@@ -154,9 +154,10 @@ async fn upgrade(
         None => HeaderMap::new(),
     };
     let (response, pending) = upgrade.accept(proof);
+    let early = EarlyRequest::parse(&headers, binding);
     tasks.spawn(
         "control connection",
-        Box::pin(hold(pending, held, drain, source, is_exposed, Route::new(None, hop))),
+        Box::pin(hold(pending, held, drain, source, is_exposed, Route::new(None, hop), early)),
     );
     Ok(response)
 }
@@ -168,6 +169,7 @@ async fn hold(
     source: SocketAddr,
     is_exposed: bool,
     route: Route,
+    early: Option<Box<EarlyRequest>>,
 ) {
     let Some(socket) = Socket::open(pending).await else { return };
     if let Err(refusal) = drain.check_join() {
@@ -177,7 +179,7 @@ async fn hold(
     let Ok(connection) = Box::pin(held.open(source, is_exposed)).await else { return };
     let id = connection.id;
 
-    let cause = run_connection(&socket, None, connection, &held).await;
+    let cause = run_connection(&socket, None, connection, &held, early).await;
     drop(socket);
 
     let cause = Box::pin(route.verify(cause)).await;
