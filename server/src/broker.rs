@@ -204,6 +204,7 @@ impl BrokerTask {
 
         let input = match observation {
             StunObservation::Observed { presence, source } => Input::Observed { presence, source },
+            StunObservation::Claimed { presence, source } => Input::Claimed { presence, source },
             StunObservation::Allocated { presence, relayed } => Input::Allocated { presence, relayed },
         };
         self.broker.handle(Instant::now(), input);

@@ -2,9 +2,11 @@
 //! this module also predicts the port range that the peer should try.
 //!
 //! A public address is only shared if the server has observed the node at that IP address. This
-//! prevents a node from directing its peers' traffic at a third party. Private addresses are always
-//! shared in clusters that are effectively PRIVATE. In other clusters, they are only shared with
-//! peers that may have a route to them.
+//! prevents a node from directing its peers' traffic at a third party. Until the first observation,
+//! the IP address of the control connection qualifies too.
+//!
+//! Private addresses are always shared in clusters that are effectively PRIVATE. In other clusters,
+//! they are only shared with peers that may have a route to them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -66,8 +68,12 @@ impl Broker {
             return local_hosts.map(host).collect();
         }
 
-        let mut candidates: Vec<Candidate> =
-            node.mappings().map(|addr| Candidate { kind: CandidateKind::Srflx, addr }).collect();
+        let srflx = |addr| Candidate { kind: CandidateKind::Srflx, addr };
+        let mut candidates: Vec<Candidate> = if recipient.accepts_claims() {
+            node.mappings_or_claim().map(srflx).collect()
+        } else {
+            node.mappings().map(srflx).collect()
+        };
 
         if let Some(addr) = node.node_addr
             && node.has_observed(addr.ip())
@@ -83,9 +89,10 @@ impl Broker {
             node.hosts.iter().filter(|addr| !is_local(addr) && !node.mappings().any(|known| known == **addr));
         candidates.extend(public_hosts.map(host));
 
-        let is_same_site =
-            node.mappings().any(|own| recipient.mappings().any(|other| same_site(own.ip(), other.ip())));
-        if is_same_site || (node.is_inside && recipient.is_inside && !candidates.is_empty()) {
+        let is_same_site = node
+            .mappings_or_claim()
+            .any(|own| recipient.mappings_or_claim().any(|other| same_site(own.ip(), other.ip())));
+        if (is_same_site || (node.is_inside && recipient.is_inside)) && !candidates.is_empty() {
             candidates.extend(local_hosts.map(host));
         } else if !candidates.is_empty() || !node.relays.is_empty() || node.relay_allocation.is_some() {
             // The recipient may not have a route to these addresses, so they are not enough to

@@ -50,6 +50,7 @@ impl Broker {
     pub(crate) fn stop_discovery(&mut self, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.discovery = None;
+        presence.claimed = None;
         presence.dial_back = None;
         self.timers.set(Timer::Discovery(conn), None);
     }
@@ -148,6 +149,8 @@ impl Broker {
     /// There was no Binding or no dial-back in time, or the next dial-back is due.
     pub(crate) fn discovery_timeout(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
+        presence.claimed = None;
+
         match presence.dial_back.take() {
             Some(run) => {
                 self.note_proof(conn, run.to, Proof::Missing);

@@ -222,6 +222,7 @@ impl Broker {
             Input::Observed { presence, source } => {
                 self.handle_observation(now, presence, addr::unmap(source));
             }
+            Input::Claimed { presence, source } => self.handle_claim(now, presence, addr::unmap(source)),
             Input::ObservedBySeed { cluster, presence, source } => {
                 self.handle_seed_observation(now, &cluster, presence, addr::unmap(source));
             }

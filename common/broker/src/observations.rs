@@ -8,6 +8,10 @@
 //! A server cannot observe the public address of a node that is behind the same NAT. In that case,
 //! the broker combines the server's own public IP address with the node's source port, because most
 //! NATs preserve the port.
+//!
+//! An observation takes two STUN exchanges. To let a new member connect one round trip sooner, the
+//! broker also accepts a *claim*: the source address of a request that has not passed the STUN
+//! challenge. A claim is only used as a candidate. It never affects the member's class.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -46,6 +50,32 @@ impl Broker {
         if mappings(self) == before {
             self.mute(conn, source);
         }
+    }
+
+    /// Handles a claimed address.
+    ///
+    /// The control connection proves that the member can receive at its source IP address, so a
+    /// claim for any other IP address is ignored. An eavesdropper can replay the request from
+    /// another port. For this reason, only the first claim counts, and only until the member has
+    /// been observed or classified.
+    pub(crate) fn handle_claim(&mut self, now: Instant, presence: PresenceId, source: SocketAddr) {
+        let Some(&conn) = self.presences.get(&presence) else { return };
+        let control_ip = self.conns.get(&conn).map(|state| state.source.ip());
+        if control_ip != Some(source.ip()) || !addr::is_public(source.ip()) {
+            return;
+        }
+
+        let Some(member) = self.presence_mut(conn) else { return };
+        let is_undiscovered = member.discovery.is_some() && member.class.is_none();
+        let has_tickets = !member.requested.is_empty() || !member.targeted.is_empty();
+        let has_address = member.mappings_or_claim().next().is_some();
+        // A configured address is only shared after an observation, so wait for that.
+        if !is_undiscovered || has_tickets || has_address || member.node_addr.is_some() {
+            return;
+        }
+
+        member.claimed = Some(Box::new(source));
+        self.retry_own_requests(now, conn);
     }
 
     /// Handles a Binding request that a linked seed has authenticated.
@@ -133,6 +163,8 @@ impl Broker {
             return;
         }
 
+        let was_claimed = presence.claimed.take().is_some_and(|claimed| *claimed == source);
+
         // Replace the mapping for this address family, and keep public addresses first.
         presence.observed.retain(|known| known.addr.is_ipv4() != source.is_ipv4());
         presence.observed.reserve_exact(1);
@@ -153,7 +185,7 @@ impl Broker {
         self.unmute(conn);
         self.handle_mapping_change(now, conn);
         if is_first {
-            self.handle_first_observation(now, conn, source.is_ipv4());
+            self.handle_first_observation(now, conn, source.is_ipv4(), was_claimed);
         } else {
             self.handle_address_change(now, conn);
         }

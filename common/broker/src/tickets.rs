@@ -64,8 +64,15 @@ impl Broker {
     /// Handles a member's first observed address in an address family.
     ///
     /// The member's active tickets do not include the new address, so the member is reintroduced to
-    /// peers that also have an address in this family.
-    pub(crate) fn handle_first_observation(&mut self, now: Instant, conn: ConnId, is_ipv4: bool) {
+    /// peers that also have an address in this family. If the member had claimed this address
+    /// (`was_claimed`), peers that accept claims already have it.
+    pub(crate) fn handle_first_observation(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        is_ipv4: bool,
+        was_claimed: bool,
+    ) {
         let Some(presence) = self.presence(conn) else { return };
 
         let tickets = presence.requested.iter().chain(&presence.targeted);
@@ -80,8 +87,9 @@ impl Broker {
             let Some(target) = self.presence(target_conn) else { continue };
 
             let peer = if requester_conn == conn { target } else { requester };
-            let shares_family = peer.mappings().any(|addr| addr.is_ipv4() == is_ipv4);
-            if shares_family && self.has_ticket_capacity(requester, target) {
+            let shares_family = peer.mappings_or_claim().any(|addr| addr.is_ipv4() == is_ipv4);
+            let has_address = was_claimed && peer.accepts_claims();
+            if shares_family && !has_address && self.has_ticket_capacity(requester, target) {
                 self.introduce(now, requester_conn, target_conn, Cause::NewInformation);
             }
         }

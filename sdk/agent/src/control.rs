@@ -116,6 +116,9 @@ pub(crate) struct WelcomeInfo {
     pub(crate) has_rules: bool,
     /// Whether the node has joined before.
     pub(crate) is_rejoin: bool,
+    /// Whether the server accepted the node's early proof. Such a server also accepts a claim of
+    /// the node's address.
+    pub(crate) is_early: bool,
 }
 
 /// Tells the rest of the agent what to do after [`Control`] has handled an input.

@@ -29,6 +29,14 @@ pub enum StunObservation {
         /// The relayed addresses, at most one of each family.
         relayed: Vec<SocketAddr>,
     },
+    /// A Binding request of the node came from this source, which may be spoofed. This must only be
+    /// given to the local broker, because older servers close a link on an unknown variant.
+    Claimed {
+        /// The node's presence.
+        presence: PresenceId,
+        /// The source address of the request.
+        source: SocketAddr,
+    },
 }
 
 /// A command or notice from the broker to the STUN and TURN server. Their order matters: after a presence has ended, no introduction of it

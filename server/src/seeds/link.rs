@@ -213,7 +213,9 @@ impl OpenLink<'_> {
 
     fn input(&self, observation: StunObservation) -> Input {
         match observation {
-            StunObservation::Observed { presence, source } => {
+            // Seeds do not send claims. One that did could report the same address as observed.
+            StunObservation::Observed { presence, source }
+            | StunObservation::Claimed { presence, source } => {
                 Input::ObservedBySeed { cluster: self.cluster.clone(), presence, source }
             }
             StunObservation::Allocated { presence, relayed } => Input::Allocated { presence, relayed },

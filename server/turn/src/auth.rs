@@ -24,7 +24,7 @@ use meetpoint_stun::{IntegrityKey, IntegrityKind, Writer};
 use crate::attr;
 use crate::credentials::{PasswordAlgorithm, SecretId, Secrets, TimeLimited, key_for};
 use crate::holder::is_node_user;
-use crate::message::Message;
+use crate::message::{BINDING, Message};
 use crate::nonce::{Features, NonceKey, Origin};
 use crate::users::{LongTermKeys, User, Users};
 
@@ -81,7 +81,7 @@ pub(crate) struct Claim<'a> {
     realm: &'a [u8],
     algorithm: PasswordAlgorithm,
     kind: IntegrityKind,
-    has_stream_nonce: bool,
+    pub(crate) has_stream_nonce: bool,
 }
 
 /// The username of verified credentials.
@@ -226,16 +226,17 @@ impl Authenticator {
             return Err(Refusal::BadRequest);
         };
         let has_stream_nonce = !self.nonces.is_valid(nonce, origin, unix_s);
-        if has_stream_nonce && !self.is_stream_nonce(nonce, user, origin, unix_s) {
+        let allows_stream_nonce = origin.is_stream || message.method() == BINDING;
+        if has_stream_nonce && !(allows_stream_nonce && self.is_stream_nonce(nonce, user, unix_s)) {
             return Err(Refusal::StaleNonce);
         }
         let algorithm = password_algorithm(message).ok_or(Refusal::BadRequest)?;
         Ok(Claim { user, realm, algorithm, kind, has_stream_nonce })
     }
 
-    fn is_stream_nonce(&self, nonce: &[u8], user: NamedBy<'_>, origin: Origin, unix_s: u64) -> bool {
+    fn is_stream_nonce(&self, nonce: &[u8], user: NamedBy<'_>, unix_s: u64) -> bool {
         match user {
-            NamedBy::Username(name) => origin.is_stream && self.secrets.is_stream_nonce(nonce, name, unix_s),
+            NamedBy::Username(name) => self.secrets.is_stream_nonce(nonce, name, unix_s),
             NamedBy::Hash(_) => false,
         }
     }

@@ -6,6 +6,7 @@ use meetpoint_stun::Writer;
 use crate::attr;
 use crate::auth::{Login, is_anonymous};
 use crate::five_tuple::FiveTuple;
+use crate::holder::node_presence;
 use crate::io::Output;
 use crate::listeners::{Change, ListenerInfo, response_port};
 use crate::message::{ATTRIBUTE_HEADER_LEN, BINDING, Class, Message};
@@ -56,8 +57,15 @@ impl StunServer {
             }
             return;
         }
-        if let Some(login) = self.authenticated(request) {
-            self.answer_binding(request, Some(&login));
+
+        let Some(login) = self.authenticated(request) else { return };
+        if !login.has_stream_nonce || request.listener.transport.is_stream() {
+            return self.answer_binding(request, Some(&login));
+        }
+
+        // The source address may be spoofed, so nothing is sent to it.
+        if let Some(presence) = node_presence(login.username()) {
+            self.push(Output::Claimed { presence, source: request.source });
         }
     }
 

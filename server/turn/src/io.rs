@@ -172,6 +172,14 @@ pub enum Output {
         /// The listener that received it.
         listener: ListenerId,
     },
+    /// A node has sent an authenticated Binding request over UDP with its pre-issued nonce. Unlike
+    /// [`Output::Observed`], this does not prove that the node can receive at `source`.
+    Claimed {
+        /// The node's presence.
+        presence: PresenceId,
+        /// The source. An IPv4-mapped address is given as IPv4.
+        source: SocketAddr,
+    },
     /// Close the connection of a client whose right to its allocation was revoked.
     CloseStream {
         /// The stream listener.

@@ -138,9 +138,11 @@ impl StunServer {
             return None;
         };
         let claim = self.auth.check_nonce(message, request.origin(), unix_s);
-        let budget_key = match claim {
-            Ok(_) => BudgetKey::Proven(request.source),
-            Err(_) => request.payer_without_nonce(),
+        let budget_key = match &claim {
+            Ok(claim) if !claim.has_stream_nonce || request.origin().is_stream => {
+                BudgetKey::Proven(request.source)
+            }
+            _ => request.payer_without_nonce(),
         };
         if !self.take_source(request, budget_key) {
             return None;

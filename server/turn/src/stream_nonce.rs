@@ -12,6 +12,9 @@
 //! ([`crate::relay::AllocationTable::has_allocation`]). Replaying other requests is harmless,
 //! because they only affect the allocation on the connection they arrive on.
 //!
+//! Over UDP, the nonce is only accepted in a Binding request. That request gets no response and is
+//! reported as [`crate::Output::Claimed`], which the broker checks against the control connection.
+//!
 //! The nonce and the password are both MACs keyed with the credential secret, so their inputs must
 //! never collide. The input for a password is a username, in which the expiry time comes either
 //! first or right after the first colon. The input for a nonce can never have that form: it starts

@@ -303,6 +303,11 @@ impl World {
                         self.observed(session, source);
                     }
                 }
+                Out::Claimed { presence, source } => {
+                    let input = meetpoint_broker::Input::Claimed { presence, source };
+                    self.broker.handle(self.start + self.now, input);
+                    self.drain_broker();
+                }
                 Out::Allocated { presence: session, relayed } => {
                     let relayed = relayed.into_iter().flatten().collect();
                     let input = meetpoint_broker::Input::Allocated { presence: session, relayed };

@@ -79,6 +79,13 @@ pub enum Input {
         /// The channel binding of the connection, if it uses TLS 1.3.
         binding: Option<ChannelBinding>,
     },
+    /// A Binding request with a node's credential came from a source that may be spoofed.
+    Claimed {
+        /// The node's presence.
+        presence: PresenceId,
+        /// The source address of the request.
+        source: SocketAddr,
+    },
     /// A control message arrived.
     Message {
         /// The connection.

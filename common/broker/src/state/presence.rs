@@ -73,6 +73,8 @@ pub(crate) struct Presence {
     pub(crate) has_hurried: bool,
     /// One address for each family: a public one first, else the newest.
     pub(crate) observed: VecDeque<Mapping>,
+    /// The unconfirmed address that is used for introductions until the first observation.
+    pub(crate) claimed: Option<Box<SocketAddr>>,
     /// How the observed addresses were found, for IPv4 and for IPv6.
     pub(crate) observations: [Observation; 2],
     pub(crate) hosts: Vec<SocketAddr>,
@@ -212,6 +214,7 @@ impl Presence {
             review_at: None,
             has_hurried: false,
             observed: VecDeque::new(),
+            claimed: None,
             observations: [Observation::Private; 2],
             hosts: Vec::new(),
             has_ipv6: false,
@@ -261,6 +264,19 @@ impl Presence {
 
     pub(crate) fn mappings(&self) -> impl Iterator<Item = SocketAddr> + '_ {
         self.observed.iter().map(|mapping| mapping.addr)
+    }
+
+    /// Returns the observed addresses, or the claimed address if there are none yet.
+    pub(crate) fn mappings_or_claim(&self) -> impl Iterator<Item = SocketAddr> + '_ {
+        self.mappings().chain(self.claimed.as_deref().copied())
+    }
+
+    /// Returns whether this member may be given a peer's claimed address.
+    ///
+    /// If early inbound packets disturb this member's NAT, the peer only sends to it after its own
+    /// address has been observed.
+    pub(crate) fn accepts_claims(&self) -> bool {
+        self.behavior.is_none_or(|behavior| behavior.early_inbound != Some(true))
     }
 
     pub(crate) fn has_observed(&self, ip: IpAddr) -> bool {

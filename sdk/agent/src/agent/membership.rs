@@ -18,6 +18,7 @@ use crate::control::WelcomeInfo;
 use crate::env::ServerClock;
 use crate::network::{Network, Reach};
 use crate::requests::Purpose;
+use crate::stun::{self, Credential, MAX_ECHO_LEN};
 use crate::{nat, path};
 
 /// The host, relayed and port-mapped candidates that were last sent to the server, in that order.
@@ -42,6 +43,9 @@ impl Agent {
         let previous = self.membership.as_ref().map(|previous| &previous.certificate.name);
         let is_renamed = previous.is_some_and(|previous| *previous != membership.certificate.name);
         self.apply_membership(now, membership);
+        if !is_rejoin {
+            self.claim_address(now);
+        }
 
         self.restore_access(now);
         self.send_member_report();
@@ -65,6 +69,35 @@ impl Agent {
                 self.request_reintroduction(now, peer);
             }
         }
+    }
+
+    /// Sends one Binding request with the nonce from `welcome`, which lets the server introduce the
+    /// node one round trip before the regular STUN exchange completes. There is no response.
+    fn claim_address(&mut self, now: Instant) {
+        let Some(WelcomeInfo { stun: Some(access), server, is_early: true, .. }) = &self.membership else {
+            return;
+        };
+        let Some(nonce) = access.stream_nonce.as_deref().filter(|nonce| nonce.len() <= MAX_ECHO_LEN) else {
+            return;
+        };
+
+        // Only use a STUN server that the node is querying anyway, in the address family of the
+        // control connection. Seeds do not accept claims.
+        let endpoint = self.sites.endpoints.iter().find(|endpoint| {
+            let primary = endpoint.server.primary;
+            primary.is_ipv6() == server.is_ipv6()
+                && addr::is_public(primary.ip())
+                && self.nat.is_responsive(primary).is_some()
+        });
+        let Some(endpoint) =
+            endpoint.filter(|endpoint| access.seed.is_none() && endpoint.password == access.password)
+        else {
+            return;
+        };
+
+        let credential = Credential::unchallenged(&access.username, &access.password, nonce);
+        let payload = stun::binding_authenticated(self.env.transaction_id(), &credential);
+        self.env.transmit_main(now, endpoint.server.primary, payload);
     }
 
     /// Handles the loss of the session by stopping everything that depends on the server.

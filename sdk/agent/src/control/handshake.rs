@@ -57,6 +57,8 @@ struct ChallengeState {
     /// key). This is `None` for the home server, which signs with the cluster key.
     server_key: Option<PublicKey>,
     revision: u16,
+    /// Whether the server accepted the early proof.
+    is_proven: bool,
 }
 
 impl Handshake {
@@ -151,7 +153,8 @@ impl Handshake {
             Some(self.build_proof(env, &transcript))
         };
 
-        self.challenge = Some(ChallengeState { round_trip, transcript, cluster_key, server_key, revision });
+        self.challenge =
+            Some(ChallengeState { round_trip, transcript, cluster_key, server_key, revision, is_proven });
         if let Some(proof) = proof {
             env.send(ClientMessage::Proof(proof));
         }
@@ -182,7 +185,7 @@ impl Handshake {
         now: Instant,
         welcome: Welcome,
     ) -> Result<(WelcomeInfo, Duration), Refusal> {
-        let Some(ChallengeState { round_trip, transcript, cluster_key, server_key, revision }) =
+        let Some(ChallengeState { round_trip, transcript, cluster_key, server_key, revision, is_proven }) =
             &self.challenge
         else {
             return Err(Refusal::new(Code::OutOfOrder));
@@ -229,6 +232,7 @@ impl Handshake {
             leaderless: welcome.leaderless,
             has_rules: welcome.has_rules,
             is_rejoin: false,
+            is_early: *is_proven,
         };
 
         Ok((membership, idle_timeout.clamp(IDLE_TIMEOUT_RANGE.0, IDLE_TIMEOUT_RANGE.1)))

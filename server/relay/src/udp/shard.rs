@@ -313,6 +313,9 @@ impl RunningShard {
                 }
                 Output::Probe { from, to, payload } => self.probe(from, to, &payload),
                 Output::Observed { username, source, .. } => self.observed(&username, source),
+                Output::Claimed { presence, source } => {
+                    self.report_observation(StunObservation::Claimed { presence, source });
+                }
                 Output::Allocated { presence, relayed } => {
                     self.report_observation(StunObservation::Allocated {
                         presence,

@@ -29,10 +29,17 @@ struct Inner {
     own: mpsc::Sender<StunRequest>,
     /// The queues to the STUN servers of other servers, while this one leads.
     others: Mutex<HashMap<u64, mpsc::Sender<StunRequest>>>,
-    /// The receiver of observations: the broker here, or the connection to the leader.
-    broker: Mutex<Option<mpsc::Sender<StunObservation>>>,
+    /// The receiver of observations.
+    broker: Mutex<Option<(Destination, mpsc::Sender<StunObservation>)>>,
     /// Knows which observations the broker does not need.
     held: OnceLock<HeldConnections>,
+}
+
+/// Where observations are sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Destination {
+    LocalBroker,
+    Leader,
 }
 
 impl StunRouter {
@@ -72,17 +79,23 @@ impl StunRouter {
 
     /// The channels for this server's broker, when it begins to lead.
     pub(crate) fn lead(&self) -> StunChannels {
-        StunChannels { observations: self.listen(), requests: self.0.requests.clone() }
+        StunChannels {
+            observations: self.listen(Destination::LocalBroker),
+            requests: self.0.requests.clone(),
+        }
     }
 
-    fn listen(&self) -> mpsc::Receiver<StunObservation> {
+    fn listen(&self, destination: Destination) -> mpsc::Receiver<StunObservation> {
         let (broker, observations) = mpsc::channel(STUN_QUEUE);
-        *self.0.broker.lock() = Some(broker);
+        *self.0.broker.lock() = Some((destination, broker));
         observations
     }
 
     fn forward_observation(&self, observation: StunObservation) {
-        if let Some(broker) = &*self.0.broker.lock() {
+        let is_claim = matches!(observation, StunObservation::Claimed { .. });
+        if let Some((destination, broker)) = &*self.0.broker.lock()
+            && !(is_claim && *destination == Destination::Leader)
+        {
             // If the queue is full, nodes retry.
             let _ = broker.try_send(observation);
         }
@@ -123,7 +136,7 @@ impl StunRouter {
 
     async fn link(&self, consensus: &Consensus, leader: &Address) -> io::Result<()> {
         let channel = consensus.connect_stun(leader).await?;
-        exchange(channel, self.listen(), |request: StunRequest| {
+        exchange(channel, self.listen(Destination::Leader), |request: StunRequest| {
             let _ = self.0.own.try_send(request);
         })
         .await

@@ -216,6 +216,10 @@ impl HomeTable {
 
     /// Passes an observation to the home server that has claimed its presence.
     pub(crate) fn observed(&self, observation: &StunObservation) {
+        if matches!(observation, StunObservation::Claimed { .. }) {
+            return;
+        }
+
         let Table { links, unclaimed } = &mut *self.0.lock();
         links.retain(|link| !link.queue.is_closed());
         if let Some(link) = links.iter_mut().find(|link| link.claims.contains_key(&presence_of(observation)))
@@ -295,8 +299,9 @@ impl Link {
 }
 
 const fn presence_of(observation: &StunObservation) -> PresenceId {
-    let (StunObservation::Observed { presence, .. } | StunObservation::Allocated { presence, .. }) =
-        observation;
+    let (StunObservation::Observed { presence, .. }
+    | StunObservation::Allocated { presence, .. }
+    | StunObservation::Claimed { presence, .. }) = observation;
     *presence
 }
 
