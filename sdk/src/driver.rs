@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 use meetpoint_agent::{Agent, DataLoss, Ended, Input, Power, Socket, Trial};
 use meetpoint_proto::wire::{Pass, ServerMessage};
 use meetpoint_proto::{NodeId, addr};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
@@ -29,7 +29,7 @@ mod routes;
 mod servers;
 mod usage;
 
-use crate::api::command::{Command, ConnectReply};
+use crate::api::command::{Command, ConnectReply, HeadStart};
 use crate::api::event::Event;
 use crate::api::lifetime::Connections;
 use crate::api::pass::Backend;
@@ -64,6 +64,9 @@ const CONTROL_QUEUE: usize = 64;
 /// Capacity of the queue for [`probe_server`](crate::server::control::probe_server) results. The
 /// agent tries one server at a time.
 const TRIAL_QUEUE: usize = 4;
+
+/// The maximum number of `connect` calls that wait for a head start. Further calls get none.
+const MAX_HEAD_START_CALLERS: usize = 64;
 
 /// Datagrams handled in one turn, before other inputs have theirs.
 const STUN_BATCH: usize = 32;
@@ -146,6 +149,8 @@ pub(crate) struct Driver {
     probed: mpsc::Receiver<ProbeDatagram>,
     routes: Routes,
     connects: Connects,
+    /// The `connect` calls that could use a head start, with the name or ID of their peer.
+    head_starts: Vec<(String, oneshot::Sender<HeadStart>)>,
     idle: IdlePaths,
     leases: Leases,
     rooms: Vec<RoomWriter>,
@@ -194,6 +199,7 @@ impl Driver {
             probed,
             routes: Routes::new(),
             connects: Connects::new(),
+            head_starts: Vec::new(),
             idle: IdlePaths::new(),
             leases: Leases::new(),
             rooms: Vec::new(),
@@ -515,7 +521,13 @@ impl Driver {
 
     fn command(&mut self, command: Command) {
         match command {
-            Command::Connect { peer, wait, reply } => self.connect(peer, wait, vec![reply]),
+            Command::Connect { peer, wait, reply, head_start } => {
+                self.head_starts.retain(|(_, caller)| !caller.is_closed());
+                if self.head_starts.len() < MAX_HEAD_START_CALLERS {
+                    self.head_starts.push((peer.clone(), head_start));
+                }
+                self.connect(peer, wait, vec![reply]);
+            }
             Command::Secrets(secrets) => {
                 self.parts.servers.set_secrets(&secrets);
                 self.feed(Input::Secrets(secrets));

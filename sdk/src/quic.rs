@@ -48,6 +48,7 @@ mod budget;
 mod congestion;
 pub(crate) mod datagrams;
 mod error;
+mod head_start;
 pub(crate) mod linger;
 mod protocols;
 mod raw_key;
@@ -63,6 +64,7 @@ pub(crate) use congestion::close;
 pub use error::ConnectError;
 use error::{CLOSE_BUSY, CLOSE_DONE, OVER_BUDGET};
 pub(crate) use error::{CLOSE_LOST, DENIED, NOT_PERMITTED, is_turned_away};
+pub(crate) use head_start::EarlyHandshake;
 pub use protocols::ProtocolError;
 use protocols::Protocols;
 pub(crate) use protocols::{ACCEPT_QUEUE, Accepted, Accepting};
@@ -251,6 +253,19 @@ impl Quic {
         protocol: &[u8],
         liveness: Liveness,
     ) -> Result<Connection, ConnectError> {
+        self.connect_from(None, peer, rtt, protocol, liveness).await
+    }
+
+    /// Like [`Quic::connect`], but continues the `early` handshake if possible.
+    pub(crate) async fn connect_from(
+        &self,
+        early: Option<EarlyHandshake>,
+        peer: &NodeId,
+        rtt: Duration,
+        protocol: &[u8],
+        liveness: Liveness,
+    ) -> Result<Connection, ConnectError> {
+        let mut early = early.and_then(|early| self.adopt_early(peer, early));
         if self.paths.route_to(peer).is_none() {
             return Err(ConnectError::NoPath);
         }
@@ -263,9 +278,9 @@ impl Quic {
         let handshakes = async {
             loop {
                 let route = self.paths.route_to(peer);
-                let connecting = self
-                    .endpoint
-                    .connect_with(config.clone(), addr, SERVER_NAME)
+                let connecting = early
+                    .take()
+                    .map_or_else(|| self.endpoint.connect_with(config.clone(), addr, SERVER_NAME), Ok)
                     .map_err(|_endpoint_stopped| ConnectError::Closing)?;
                 let replaced = async {
                     sleep(STALE_AFTER.max(rtt * STALE_ROUNDS)).await;

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use meetpoint_agent::{LeaseWish, Power};
+use meetpoint_proto::access::Permit;
 use meetpoint_proto::wire::{MemberReport, Offer, Refusal};
 use meetpoint_proto::{ClusterSecret, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -17,7 +19,7 @@ use super::shared::PeerUse;
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Finds a path to a peer. Dropping the reply receiver cancels the request.
-    Connect { peer: String, wait: bool, reply: ConnectReply },
+    Connect { peer: String, wait: bool, reply: ConnectReply, head_start: oneshot::Sender<HeadStart> },
     /// Replaces the cluster secrets used for future joins.
     Secrets(Vec<ClusterSecret>),
     /// Forgets the current cluster, so that the node accepts a new one with the same name.
@@ -84,4 +86,13 @@ impl Drop for Hold {
         // If the driver has exited, the lease expires on its own.
         let _ = self.dropped.send(self.lease);
     }
+}
+
+/// Notifies a `connect` call that it may start its handshake, although the path is not verified yet.
+#[derive(Debug)]
+pub(crate) struct HeadStart {
+    pub(crate) peer: NodeId,
+    pub(crate) permit: Permit,
+    /// The estimated round-trip time.
+    pub(crate) rtt: Duration,
 }

@@ -36,7 +36,7 @@ use thiserror::Error;
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::sleep;
 
-use super::command::Command;
+use super::command::{Command, HeadStart};
 use super::connection::Connection;
 use super::event::{Event, Events, Peer};
 use super::lifetime::{Connections, State, Supervisor};
@@ -382,13 +382,27 @@ impl Dialer {
         wait: bool,
         span: &Span,
     ) -> Result<Connection, ConnectError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, mut answer) = oneshot::channel();
+        let (head_start, may_start) = oneshot::channel();
         // Older servers match names case-sensitively, so use the casing that the peer registered.
         let word = self.shared.spelling(trim(&peer.0));
         let _traced = self.shared.traced_connects.note(&word, span);
-        let command = Command::Connect { peer: word.clone(), wait, reply };
+        let command = Command::Connect { peer: word.clone(), wait, reply, head_start };
         self.commands.send(command).await.map_err(|_| ConnectError::NodeEnded)?;
-        let answer = answer.await.map_err(|_| ConnectError::NodeEnded)?;
+
+        let mut early = None;
+        let answer = tokio::select! {
+            biased;
+            answer = &mut answer => answer,
+            Ok(HeadStart { peer, permit, rtt }) = may_start => {
+                if allows(&permit, Direction::Outbound, protocol) {
+                    early = self.quic.start_early(peer, rtt, protocol.as_bytes());
+                }
+                answer.await
+            }
+        };
+
+        let answer = answer.map_err(|_| ConnectError::NodeEnded)?;
         let (peer, in_use) = answer.map_err(|refusal| self.not_met(&word, refusal))?;
         let PathInfo { kind, rtt, elapsed, .. } = *self.shared.path(&peer).ok_or(QuicError::NoPath)?.borrow();
         let elapsed_ms = u32::try_from(elapsed.as_millis()).unwrap_or(u32::MAX);
@@ -398,7 +412,7 @@ impl Dialer {
         };
         self.note_meeting(peer, outcome);
         self.permit(Direction::Outbound, protocol, &peer)?;
-        let quic = self.quic.connect(&peer, rtt, protocol.as_bytes(), Liveness::WATCHED).await;
+        let quic = self.quic.connect_from(early, &peer, rtt, protocol.as_bytes(), Liveness::WATCHED).await;
         in_use.set_reusable(matches!(quic, Ok(_) | Err(QuicError::ProtocolNotAccepted)));
         self.connection(Direction::Outbound, protocol, peer, quic?, in_use)
     }

@@ -50,11 +50,13 @@ use crate::network::egress::Egress;
 mod early;
 mod family;
 mod forwarded;
+mod head_start;
 mod stats;
 
 use early::{EarlyPackets, Origin};
 pub(crate) use family::BindError;
 use family::{Family, host_has_ipv6};
+use head_start::HeadStarts;
 use stats::Counters;
 pub use stats::SocketStats;
 
@@ -88,6 +90,7 @@ pub(crate) struct Mux {
     /// Packets that did not fit into the buffer in which they arrived: from a relay, or in pieces.
     relayed: ReceiveQueue,
     early: EarlyPackets,
+    head_starts: HeadStarts,
     pieces: Pieces,
     /// The streams to a relay.
     streams: StreamQueues,
@@ -133,6 +136,7 @@ impl Mux {
             counters: Counters::default(),
             relayed: ReceiveQueue::default(),
             early: EarlyPackets::default(),
+            head_starts: HeadStarts::default(),
             pieces: Pieces::default(),
             streams: StreamQueues::default(),
             forwarding: Forwarding::default(),
@@ -450,7 +454,9 @@ impl AsyncUdpSocket for Mux {
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         last_packet::note(transmit);
         let Some((route, is_jumbo)) = self.paths.route(transmit.destination, transmit.contents.len()) else {
-            count(&self.counters.no_path, 1);
+            if !self.send_ahead(transmit) {
+                count(&self.counters.no_path, 1);
+            }
             return Ok(());
         };
         let packet_len = transmit.segment_size.unwrap_or(transmit.contents.len());

@@ -46,6 +46,9 @@ const MAX_REINTRODUCTIONS: usize = 32;
 /// The delay before retrying a request that failed because the peer's certificate was expired or
 /// not yet valid. The delay gives both nodes time to obtain new certificates.
 const CERTIFICATE_RETRY_DELAY_MS: u64 = 1_000;
+/// The shortest round-trip time to the server at which a handshake is started early. On faster
+/// networks, the saving is negligible.
+const MIN_HEAD_START_RTT: Duration = Duration::from_millis(20);
 
 /// A peer that this node has been introduced to.
 #[derive(Debug)]
@@ -130,6 +133,21 @@ impl Tickets {
 }
 
 impl Agent {
+    /// Decides whether a QUIC handshake may start on a pair from [`Output::Hear`] before the pair is
+    /// verified. If so, returns an estimate of the round-trip time.
+    ///
+    /// This only applies to direct pairs across the internet, while the peer has no path.
+    #[must_use]
+    pub fn head_start_rtt(&self, peer: &NodeId, pair: CandidatePair) -> Option<Duration> {
+        let is_direct = pair.base == Base::Main && !self.relays.allocations().is_relay(pair.remote);
+        let is_public = addr::is_public(pair.remote.ip()) && !self.network.reach()?.private_only;
+        if !is_direct || !is_public || self.peers.get(peer)?.path.is_open() {
+            return None;
+        }
+
+        self.membership.as_ref()?.round_trip.filter(|rtt| *rtt >= MIN_HEAD_START_RTT)
+    }
+
     /// Handles an introduction. If it is valid, hole punching starts. Otherwise, the error is
     /// reported to the corresponding connect requests.
     pub(super) fn on_introduction(&mut self, now: Instant, introduction: Introduction) {

@@ -135,7 +135,7 @@ impl Allocations {
 
     /// True for an address at which the server relays: a datagram from there, unless the address was named as the peer's own, was
     /// relayed for the peer.
-    pub(super) fn is_relay(&self, remote: SocketAddr) -> bool {
+    pub(crate) fn is_relay(&self, remote: SocketAddr) -> bool {
         self.servers.contains(&remote.ip())
     }
 

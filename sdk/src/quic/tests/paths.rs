@@ -281,3 +281,51 @@ async fn first_packet_waits_for_the_verification_of_its_source() {
         Err(error) = a.quic.connect_by_default(&peer, MIN_INITIAL_RTT) => panic!("{error}"),
     }
 }
+
+#[tokio::test]
+async fn a_head_start_only_sends_two_initial_packets() {
+    let a = Node::new(1);
+    let peer = NodeKey::from_secret(&[2; 32]).id();
+    let unverified = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let remote = unverified.local_addr().unwrap();
+    assert!(a.mux.begin_head_start(Instant::now(), &peer, remote));
+    assert!(!a.mux.begin_head_start(Instant::now(), &peer, remote), "the limit cannot be renewed");
+
+    let _early = a.quic.start_early(peer, MIN_INITIAL_RTT, DEFAULT_PROTOCOL.as_bytes()).unwrap();
+    wait_until("retransmissions are dropped", || a.stats().no_path >= 2).await;
+
+    // This datagram marks the end of what was sent.
+    a.mux.send_to(remote, b"end", None).unwrap();
+    let mut buffer = [0; 2048];
+    let mut packets = 0;
+    while unverified.recv(&mut buffer).await.unwrap() > 3 {
+        assert_eq!(buffer[0] >> 4, 0xC, "only Initial packets are sent");
+        packets += 1;
+    }
+    assert!((1..=2).contains(&packets), "{packets}");
+}
+
+#[tokio::test]
+async fn a_lost_head_start_is_repeated_on_the_verified_path() {
+    let a = Node::new(1);
+    let mut b = Node::new(2);
+    let unverified = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let protocol = DEFAULT_PROTOCOL.as_bytes();
+    assert!(a.mux.begin_head_start(Instant::now(), &b.id, unverified.local_addr().unwrap()));
+
+    let _early = a.quic.start_early(b.id, MAX_INITIAL_RTT, protocol).unwrap();
+    let mut first = [0; 2048];
+    let len = unverified.recv(&mut first).await.unwrap();
+
+    let verified = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    a.path(b.id, verified.local_addr().unwrap());
+    a.mux.end_head_start(&b.id);
+    let mut second = [0; 2048];
+    assert_eq!(verified.recv(&mut second).await.unwrap(), len);
+    assert_eq!(first, second, "this is a copy, not a retransmission by QUIC");
+
+    // QUIC's own retransmission completes the handshake once the path leads to the peer.
+    introduce(&a, &b);
+    let (peer, _connection) = timeout(TEST_TIMEOUT, b.acceptor.accept()).await.unwrap().unwrap();
+    assert_eq!(peer, a.id);
+}

@@ -25,6 +25,11 @@ const MAX_AGE: Duration = Duration::from_secs(1);
 /// The upper half of an Initial packet's first byte (RFC 9000, section 17.2.2).
 const INITIAL: u8 = 0xC;
 
+/// Returns whether a datagram has the regular size and starts with an Initial packet.
+pub(super) fn is_initial(datagram: &[u8]) -> bool {
+    datagram.first().is_some_and(|first| first >> 4 == INITIAL) && datagram.len() <= BASE_PACKET_LEN.into()
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Origin {
     Direct(SocketAddr),
@@ -53,8 +58,7 @@ pub(super) struct EarlyPackets(Mutex<VecDeque<Held>>);
 impl EarlyPackets {
     /// Holds the packet if it is early. `sources` locks the table, so no verification passes unnoticed meanwhile.
     pub(super) fn hold(&self, sources: &Sources<'_>, origin: Origin, packet: &[u8]) {
-        let is_initial = packet.first().is_some_and(|first| first >> 4 == INITIAL);
-        if is_initial && packet.len() <= BASE_PACKET_LEN.into() && origin.sender(sources).is_none() {
+        if is_initial(packet) && origin.sender(sources).is_none() {
             let mut held = self.0.lock();
             if held.len() >= MAX_HELD {
                 held.pop_front();
