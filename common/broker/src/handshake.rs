@@ -11,8 +11,8 @@
 //!
 //! The cluster's *home server* holds its private key. A node can also join through a *foreign
 //! server*, which has only the public key, and is then called a *visitor*. Visitors must already
-//! have a membership certificate. A foreign server never receives proofs for join tokens or cluster
-//! secrets and does not issue certificates. A visitor's session ends when its certificate expires.
+//! have a membership certificate. Visitors never send it proofs for join tokens or cluster secrets,
+//! and it does not issue certificates. A visitor's session ends when its certificate expires.
 
 use std::net::IpAddr;
 use std::time::Instant;

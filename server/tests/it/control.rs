@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use hyper::Method;
 use meetpoint_proto::id::{InstanceId, Signature};
-use meetpoint_proto::wire::{ClientMessage, MAX_FRAME_BYTES, Proof, ServerMessage, encode};
+use meetpoint_proto::wire::{
+    ClientMessage, EARLY_JOIN_HEADER, EarlyJoin, MAX_FRAME_BYTES, Proof, ServerMessage, encode,
+};
 use meetpoint_proto::{Certificate, ClusterNetwork, Code, JoinToken};
 use serde_json::json;
 use tokio_tungstenite::tungstenite::Message;
@@ -15,6 +17,22 @@ use crate::node::{Control, Node};
 use crate::running::Running;
 
 const NODES: &str = "/v1/clusters/default/nodes";
+
+/// A node always repeats its `hello`, whether or not the server could use the header.
+#[tokio::test]
+async fn a_node_joins_with_a_valid_or_invalid_early_hello() {
+    let (server, _dir) = Running::fresh(&[]).await;
+    let alice = Node::new(1, "alice", &server.join_token());
+    let valid = EarlyJoin { hello: Box::new(alice.hello()), proof: None }.into_header().unwrap();
+
+    let mut control = Control::open_with(server.info.http, &[(EARLY_JOIN_HEADER, &valid)]).await;
+    assert!(matches!(control.next().await, Some(ServerMessage::Challenge(_))));
+
+    for header in [valid.as_str(), "invalid"] {
+        let mut control = Control::open_with(server.info.http, &[(EARLY_JOIN_HEADER, header)]).await;
+        control.join(&alice).await.unwrap();
+    }
+}
 
 #[tokio::test]
 async fn a_node_joins_is_listed_and_leaves() {

@@ -3,7 +3,9 @@
 mod access;
 mod announcements;
 mod broker;
+mod claims;
 mod contention;
+mod early_join;
 mod introducer;
 mod introductions;
 mod judge;

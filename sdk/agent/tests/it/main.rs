@@ -5,6 +5,7 @@ mod arbitrary;
 mod clock;
 mod cluster;
 mod control;
+mod early_join;
 mod guess;
 mod leases;
 mod mapped;

@@ -66,6 +66,17 @@ fn valid_credentials_get_a_signed_response_and_are_observed() {
 }
 
 #[test]
+fn a_binding_with_the_welcomes_nonce_is_only_a_claim() {
+    let mut rig = Rig::new(lone());
+    let presence = PresenceId::from_bytes([1; 16]);
+    let mut login = login_as(&mut rig, CLIENT, &node_user(&presence), NOW_UNIX_S + HOUR);
+    login.nonce = secrets(&["the first secret"]).stream_nonce(&login.username, NOW_UNIX_S).into_bytes();
+
+    let outputs = rig.give(PRIMARY_MAIN, CLIENT, &login.request());
+    assert_eq!(outputs, [Output::Claimed { presence, source: addr(CLIENT) }]);
+}
+
+#[test]
 fn ipv4_mapped_source_is_observed_as_ipv4() {
     let mut rig = Rig::new(lone());
     let source = "[::ffff:20.0.1.1]:40000";
