@@ -244,7 +244,7 @@ impl Driver {
 
         if let Some(index) = waiting
             && !self.parts.is_relay_only
-            && self.parts.mux.begin_head_start(Instant::now(), &peer, pair.remote)
+            && self.parts.mux.begin_head_start(Instant::now(), &peer, pair)
         {
             let (_, caller) = self.head_starts.remove(index);
             // The call may have been cancelled just now.

@@ -311,6 +311,11 @@ impl PathTable {
         table.peers.get(&SyntheticAddr::of(peer)).filter(|entry| entry.id == *peer)?.departure
     }
 
+    /// Returns the route over `pair`, whether or not the pair has been validated.
+    pub(crate) fn route_for(&self, pair: CandidatePair) -> Option<Route> {
+        self.table.read().route_for(normalize(pair))
+    }
+
     /// Returns the route to `peer`, if it has one.
     pub(crate) fn route_to(&self, peer: &NodeId) -> Option<Route> {
         let table = self.table.read();

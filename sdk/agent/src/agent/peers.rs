@@ -136,16 +136,23 @@ impl Agent {
     /// Decides whether a QUIC handshake may start on a pair from [`Output::Hear`] before the pair is
     /// verified. If so, returns an estimate of the round-trip time.
     ///
-    /// This only applies to direct pairs across the internet, while the peer has no path.
+    /// This only applies while the peer has no path, and only to direct pairs across the internet
+    /// and to pairs through this node's allocation on a stream.
     #[must_use]
     pub fn head_start_rtt(&self, peer: &NodeId, pair: CandidatePair) -> Option<Duration> {
-        let is_direct = pair.base == Base::Main && !self.relays.allocations().is_relay(pair.remote);
+        let allocations = self.relays.allocations();
+        let is_direct = pair.base == Base::Main && !allocations.is_relay(pair.remote);
         let is_public = addr::is_public(pair.remote.ip()) && !self.network.reach()?.private_only;
-        if !is_direct || !is_public || self.peers.get(peer)?.path.is_open() {
+        if !(is_direct || allocations.is_stream(pair.base))
+            || !is_public
+            || self.peers.get(peer)?.path.is_open()
+        {
             return None;
         }
 
-        self.membership.as_ref()?.round_trip.filter(|rtt| *rtt >= MIN_HEAD_START_RTT)
+        let rtt = self.membership.as_ref()?.round_trip.filter(|rtt| *rtt >= MIN_HEAD_START_RTT)?;
+        // A relayed path also includes the leg between the relay and the peer.
+        Some(if is_direct { rtt } else { rtt * 2 })
     }
 
     /// Handles an introduction. If it is valid, hole punching starts. Otherwise, the error is

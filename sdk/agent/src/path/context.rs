@@ -158,7 +158,7 @@ impl Allocations {
         Via([own, self.keys.get(&pair.remote.ip()).copied()])
     }
 
-    pub(super) fn is_stream(&self, base: Base) -> bool {
+    pub(crate) fn is_stream(&self, base: Base) -> bool {
         self.get(base).is_some_and(|allocation| allocation.is_stream)
     }
 

@@ -1,5 +1,7 @@
 //! Tests of the path changes that a connection survives, and of those that end it.
 
+use meetpoint_agent::CandidatePair;
+
 use super::*;
 use crate::socket::paths::Departure;
 
@@ -288,8 +290,11 @@ async fn a_head_start_only_sends_two_initial_packets() {
     let peer = NodeKey::from_secret(&[2; 32]).id();
     let unverified = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let remote = unverified.local_addr().unwrap();
-    assert!(a.mux.begin_head_start(Instant::now(), &peer, remote));
-    assert!(!a.mux.begin_head_start(Instant::now(), &peer, remote), "the limit cannot be renewed");
+    assert!(a.mux.begin_head_start(Instant::now(), &peer, CandidatePair::main(remote)));
+    assert!(
+        !a.mux.begin_head_start(Instant::now(), &peer, CandidatePair::main(remote)),
+        "the limit cannot be renewed"
+    );
 
     let _early = a.quic.start_early(peer, MIN_INITIAL_RTT, DEFAULT_PROTOCOL.as_bytes()).unwrap();
     wait_until("retransmissions are dropped", || a.stats().no_path >= 2).await;
@@ -311,7 +316,11 @@ async fn a_lost_head_start_is_repeated_on_the_verified_path() {
     let mut b = Node::new(2);
     let unverified = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let protocol = DEFAULT_PROTOCOL.as_bytes();
-    assert!(a.mux.begin_head_start(Instant::now(), &b.id, unverified.local_addr().unwrap()));
+    assert!(a.mux.begin_head_start(
+        Instant::now(),
+        &b.id,
+        CandidatePair::main(unverified.local_addr().unwrap())
+    ));
 
     let _early = a.quic.start_early(b.id, MAX_INITIAL_RTT, protocol).unwrap();
     let mut first = [0; 2048];

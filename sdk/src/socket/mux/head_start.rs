@@ -9,9 +9,9 @@
 //! [buffer](super::early) it.
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use meetpoint_agent::CandidatePair;
 use meetpoint_proto::NodeId;
 use parking_lot::Mutex;
 use quinn::udp::Transmit;
@@ -29,7 +29,7 @@ const MAX_AGE: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 struct HeadStart {
-    remote: SocketAddr,
+    route: Route,
     since: Instant,
     packets: Vec<Box<[u8]>>,
 }
@@ -39,9 +39,11 @@ struct HeadStart {
 pub(super) struct HeadStarts(Mutex<HashMap<SyntheticAddr, HeadStart>>);
 
 impl Mux {
-    /// Allows the first Initial packets for `peer` to be sent to `remote`. Returns `false` if the
-    /// peer already has a head start, or if too many peers do.
-    pub(crate) fn begin_head_start(&self, now: Instant, peer: &NodeId, remote: SocketAddr) -> bool {
+    /// Allows the first Initial packets for `peer` to be sent on `pair`. Returns `false` if the
+    /// pair has no route, if the peer already has a head start, or if too many peers do.
+    pub(crate) fn begin_head_start(&self, now: Instant, peer: &NodeId, pair: CandidatePair) -> bool {
+        let Some(route) = self.paths.route_for(pair) else { return false };
+
         let mut all = self.head_starts.0.lock();
         all.retain(|_, start| now < start.since + MAX_AGE);
 
@@ -50,7 +52,7 @@ impl Mux {
             return false;
         }
 
-        all.insert(addr, HeadStart { remote, since: now, packets: Vec::new() });
+        all.insert(addr, HeadStart { route, since: now, packets: Vec::new() });
         true
     }
 
@@ -76,7 +78,7 @@ impl Mux {
         let route = match all.get_mut(&addr) {
             Some(start) if start.packets.len() < MAX_PACKETS && start.since.elapsed() < MAX_AGE => {
                 start.packets.push(packet.into());
-                Some(Route::Direct(start.remote))
+                Some(start.route)
             }
             Some(_) => None,
             // The head start may have ended since the caller looked for a path.
