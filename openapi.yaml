@@ -119,7 +119,7 @@ paths:
           pattern: ^[^\x00-\x1f\x7f-\x9f]+$
         example: films/1
       requestBody:
-        description: 'A message signed by the node, with a payload such as `{"type": "LOCATION", "blockId": "films/1", "data": {"held": true}, "cluster": "default"}`. With the admin token, send an unsigned `nodeId` and `data` instead.'
+        description: 'A message signed by the node, with a payload such as `{"type": "LOCATION", "blockId": "films/1", "data": {"held": true}, "cluster": "default"}`. With the admin token, no signature is needed: send `nodeId` and `data` directly.'
         content:
           application/json:
             schema:
@@ -243,7 +243,7 @@ paths:
           pattern: ^[^\x00-\x1f\x7f-\x9f]+$
         example: films/1
       requestBody:
-        description: 'A message signed by the node, with a payload such as `{"type": "TEMPERATURE", "blockId": "films/1", "data": {"amount": 1}, "cluster": "default"}`. With the admin token, send an unsigned `nodeId` and `data` instead.'
+        description: 'A message signed by the node, with a payload such as `{"type": "TEMPERATURE", "blockId": "films/1", "data": {"amount": 1}, "cluster": "default"}`. With the admin token, no signature is needed: send `nodeId` and `data` directly.'
         content:
           application/json:
             schema:
@@ -632,7 +632,7 @@ paths:
         in the Meetpoint manual. No voucher is required if the request uses the admin token.
       operationId: announce_peer_in_default
       requestBody:
-        description: 'A message signed by the node, with the payload `{"type": "node:announce", "data": {...}}`. With the admin token, send an unsigned `nodeId` and `data` instead. All fields of `data` are optional: `addresses` (up to 8, in `host:port` format), `region`, `version`, `capabilities` (up to 16 names), `metrics` (in the same format as in the peer list) and `join`.'
+        description: 'A message signed by the node, with the payload `{"type": "node:announce", "data": {...}}`. With the admin token, no signature is needed: send `nodeId` and `data` directly. All fields of `data` are optional: `addresses` (up to 8, in `host:port` format), `region`, `version`, `capabilities` (up to 16 names), `metrics` (in the same format as in the peer list) and `join`.'
         content:
           application/json:
             schema:
@@ -698,7 +698,7 @@ paths:
         connection, that connection stays open.
       operationId: disconnect_peer_in_default
       requestBody:
-        description: 'A message signed by the node, with the payload `{"type": "node:leave"}`. With the admin token, send an unsigned `nodeId` instead.'
+        description: 'A message signed by the node, with the payload `{"type": "node:leave"}`. With the admin token, no signature is needed: send `nodeId` directly.'
         content:
           application/json:
             schema:
@@ -874,7 +874,7 @@ paths:
         `POST /v1/clusters/... HASH`, where `HASH` is the hex-encoded SHA-256 hash of the request body.
       operationId: sync_blocks_in_default
       requestBody:
-        description: The first and last hash of a range, followed by a sketch (a compact summary) of the node's blocks in that range. The protocol specification in the Meetpoint manual defines the encoding. The maximum size is 256 KiB.
+        description: The start and end of a hash range, followed by a compact summary (sketch) of the node's blocks in that range. The protocol specification in the Meetpoint manual defines the encoding. The maximum size is 256 KiB.
         content:
           application/octet-stream:
             schema:
@@ -1978,7 +1978,7 @@ paths:
           pattern: ^[^\x00-\x1f\x7f-\x9f]+$
         example: films/1
       requestBody:
-        description: 'A message signed by the node, with a payload such as `{"type": "LOCATION", "blockId": "films/1", "data": {"held": true}, "cluster": "default"}`. With the admin token, send an unsigned `nodeId` and `data` instead.'
+        description: 'A message signed by the node, with a payload such as `{"type": "LOCATION", "blockId": "films/1", "data": {"held": true}, "cluster": "default"}`. With the admin token, no signature is needed: send `nodeId` and `data` directly.'
         content:
           application/json:
             schema:
@@ -2116,7 +2116,7 @@ paths:
           pattern: ^[^\x00-\x1f\x7f-\x9f]+$
         example: films/1
       requestBody:
-        description: 'A message signed by the node, with a payload such as `{"type": "TEMPERATURE", "blockId": "films/1", "data": {"amount": 1}, "cluster": "default"}`. With the admin token, send an unsigned `nodeId` and `data` instead.'
+        description: 'A message signed by the node, with a payload such as `{"type": "TEMPERATURE", "blockId": "films/1", "data": {"amount": 1}, "cluster": "default"}`. With the admin token, no signature is needed: send `nodeId` and `data` directly.'
         content:
           application/json:
             schema:
@@ -5769,7 +5769,7 @@ paths:
           type: string
         example: default
       requestBody:
-        description: 'A message signed by the node, with the payload `{"type": "node:announce", "data": {...}}`. With the admin token, send an unsigned `nodeId` and `data` instead. All fields of `data` are optional: `addresses` (up to 8, in `host:port` format), `region`, `version`, `capabilities` (up to 16 names), `metrics` (in the same format as in the peer list) and `join`.'
+        description: 'A message signed by the node, with the payload `{"type": "node:announce", "data": {...}}`. With the admin token, no signature is needed: send `nodeId` and `data` directly. All fields of `data` are optional: `addresses` (up to 8, in `host:port` format), `region`, `version`, `capabilities` (up to 16 names), `metrics` (in the same format as in the peer list) and `join`.'
         content:
           application/json:
             schema:
@@ -5843,7 +5843,7 @@ paths:
           type: string
         example: default
       requestBody:
-        description: 'A message signed by the node, with the payload `{"type": "node:leave"}`. With the admin token, send an unsigned `nodeId` instead.'
+        description: 'A message signed by the node, with the payload `{"type": "node:leave"}`. With the admin token, no signature is needed: send `nodeId` directly.'
         content:
           application/json:
             schema:
@@ -8171,7 +8171,7 @@ paths:
           type: string
         example: default
       requestBody:
-        description: The first and last hash of a range, followed by a sketch (a compact summary) of the node's blocks in that range. The protocol specification in the Meetpoint manual defines the encoding. The maximum size is 256 KiB.
+        description: The start and end of a hash range, followed by a compact summary (sketch) of the node's blocks in that range. The protocol specification in the Meetpoint manual defines the encoding. The maximum size is 256 KiB.
         content:
           application/octet-stream:
             schema:
@@ -13900,8 +13900,8 @@ components:
           format: int64
           description: |-
             When the request was signed, in milliseconds since the Unix epoch. Use the receiving
-            server's clock, as reported by `/v1/status`. The value must be greater than in the previous
-            registration.
+            server's clock, as reported by `/v1/status`. The timestamp must be later than that of the
+            previous registration.
           minimum: 0
         name:
           type: string
@@ -14277,7 +14277,7 @@ components:
           description: The effect of the change on the cluster and its connected nodes.
         seed:
           $ref: '#/components/schemas/SeedView'
-          description: The seed after the change. For a deletion, this is the seed's last state.
+          description: The updated seed, or its previous state if it was deleted.
         warning:
           type:
           - string
@@ -14396,7 +14396,7 @@ components:
           - integer
           - 'null'
           format: int64
-          description: The number of allocations on the seed's relay. `null` if the seed does not report it.
+          description: The number of allocations on the seed's relay. `null` if the seed does not report a count.
           minimum: 0
         approved:
           type: boolean
@@ -14462,7 +14462,9 @@ components:
           type:
           - string
           - 'null'
-          description: The seed key. The server at this address must prove that it owns this key.
+          description: |-
+            The seed's public key. The server at this address must prove that it holds the matching
+            private key.
         reason:
           type:
           - string
@@ -16766,8 +16768,8 @@ tags:
 - name: server
   description: 'Add-on: manage replicated servers that share one registry.'
 - name: publishing
-  description: 'Add-on: manage the public addresses of services that machines offer, and who is allowed to publish them.'
+  description: 'Add-on: manage the public addresses of published services, and control who can publish.'
 - name: logs
-  description: 'Add-on: ordered logs, and messages stored for members. All readers of a log receive its entries in the same order.'
+  description: 'Add-on: ordered logs and store-and-forward messages between nodes. All readers of a log receive its entries in the same order.'
 - name: blocks
-  description: 'Add-on: the block directory, which tracks which nodes hold each block, how often blocks are used, and which nodes are online.'
+  description: 'Add-on: the block directory, which tracks which nodes hold each block of data, how often blocks are used, and which nodes are online.'
