@@ -233,7 +233,7 @@ async fn a_stream_goes_on_through_another_node() {
     }
     let (connecting, accepted) = connect(&a, &mut b).await;
     [&a, &b, &c].iter().for_each(|node| node.mux.set_forwarding(true));
-    let detour = |to: &Node| meetpoint_agent::CandidatePair {
+    let detour = |to: &Node| CandidatePair {
         base: meetpoint_agent::Base::Carrier(c.id),
         remote: SyntheticAddr::of(&to.id).socket_addr(),
     };
