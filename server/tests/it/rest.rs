@@ -92,7 +92,7 @@ async fn all_but_the_public_operations_want_a_token() {
         let is_read = method == Method::GET || path == "/v1/events/tickets" || path.contains("/sync/");
         let has_payloads = path.contains("/logs/")
             && ["/entries", "/socket", "/dead-letters", "/aside"].iter().any(|end| path.ends_with(end));
-        if is_read && !has_payloads {
+        if is_read && !has_payloads && path != "/v1/notifications" {
             assert!(![401, 403].contains(&reply.status.as_u16()), "{method} {path}");
         } else {
             reply.assert_problem(403, "forbidden");

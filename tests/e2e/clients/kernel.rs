@@ -249,7 +249,7 @@ async fn two_capabilities_are_enough_and_their_lack_is_logged() {
         Rig::start("capabilities", RelayPath::Process, &with("-all"), &["--relay-kernel"]).expect("a lab");
     rig.expect_log(
         "kernel relaying is unavailable; falling back to user space: not permitted to load the XDP program; \
-         this requires CAP_BPF",
+         the server needs CAP_BPF",
     );
     let (_rig, _, mut plain) = call(rig).await;
     for _ in 0..100 {

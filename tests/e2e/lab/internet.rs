@@ -126,7 +126,7 @@ fn a_laptop_has_its_homes_address_and_never_the_hotels() {
     let Some(mut lab) = lab_or_skip("a_laptop_has_its_homes_address_and_never_the_hotels") else { return };
     let world = World::new(&mut lab);
     let mut up = started(&mut world.at_home("up --name home --offer internet=20.0.0.1:80"), "home offers");
-    let proxy = world.start_at_laptop("proxy --as laptop --via Home", "to the internet via");
+    let proxy = world.start_at_laptop("proxy --as laptop --via Home", "internet traffic goes through");
     // A port that is called `internet` is no consent.
     proxy.expect_log("does not offer internet access to laptop", STEP_TIMEOUT).expect("a warning");
     world.assert_page("home.meet", HOME_V4);
@@ -175,7 +175,7 @@ fn an_exit_leads_to_its_private_networks_only_if_it_says_so() {
     let up =
         started(&mut world.at_home("up --name home --offer internet,lan --allow lan=other"), "home offers");
     let _shared = world.start_at_laptop("up --name laptop", "laptop offers");
-    let _proxy = world.start_at_laptop("proxy --via home", "to the internet via");
+    let _proxy = world.start_at_laptop("proxy --via home", "internet traffic goes through");
     // A device in four notations, the home machine twice, a neighbour on its IPv6 link, and its router's public address.
     for host in [
         "nas.test",

@@ -86,7 +86,7 @@ fn publish_until(words: &str, mut answer: impl FnMut(&str, &str, Value) -> (u16,
 fn revoked_certificate_is_ordered_again_as_the_rate_limit_allows() {
     let mut chain = None;
     let mut was_named = false;
-    publish_until("authority asked to retry after 3600 s", move |url, path, payload| match path {
+    publish_until("authority requested a retry in 3600 s", move |url, path, payload| match path {
         "/newOrder" | "/order" if chain.is_none() => (200, order(url, "ready")),
         "/finalize" | "/order" => {
             chain.get_or_insert_with(|| certificate(&decode(&payload["csr"])));

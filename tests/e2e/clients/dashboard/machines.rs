@@ -103,6 +103,6 @@ fn renames(admin: &mut Operator) {
     admin.sees("section[aria-label=Events]", "nas was renamed to attic");
     admin.click("Replace");
     admin.confirm("The old machine will be locked out", "nodes replace attic", "Replace");
-    admin.sees("dialog [role=alert]", "has logged in as attic");
+    admin.sees("dialog [role=alert]", "log in on the new machine as attic");
     admin.click("Cancel");
 }

@@ -116,7 +116,7 @@ async fn todays_commands_reach_a_released_machine_and_send_it_files() {
     });
     let mut proxy = cluster.command(&["proxy", "--listen", "127.0.0.1:0", "--via", "former"]);
     block_in_place(|| {
-        started(&mut proxy, "to the internet via").expect_log("runs an older build", STEP_TIMEOUT)
+        started(&mut proxy, "internet traffic goes through").expect_log("runs an older build", STEP_TIMEOUT)
     })
     .expect("a warning");
     serving.abort();

@@ -273,7 +273,7 @@ mod tests {
             let error = parse(flags).unwrap_err();
             assert!(error.contains(part) && !error.contains("hunter2"), "{flags}: {error}");
         };
-        check("webhook=https://ada:1#hunter2@example.org", "percent-encoding");
+        check("webhook=https://ada:1#hunter2@example.org", "percent-encoded");
         check("email=a@example.org smtp=smtp://a:hunter2@example.org", "--notify-smtp-password");
         check("email=a@example.org smtp=smtp://example.org:465", "use smtps://");
     }

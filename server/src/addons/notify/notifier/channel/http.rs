@@ -197,7 +197,7 @@ mod tests {
         for (head, retry, part) in [
             (DATED, Retry::After(Duration::from_secs(600)), "503"),
             ("410 Gone", Retry::Never, "no longer valid"),
-            ("401 Unauthorized", Retry::After(Duration::ZERO), "expires"),
+            ("401 Unauthorized", Retry::After(Duration::ZERO), "expire;"),
         ] {
             let failure = exchange("https://example.org", &matrix, head).await.1.unwrap_err();
             assert!(failure.reason.contains(part), "{failure:?}");

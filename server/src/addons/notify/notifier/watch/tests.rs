@@ -268,7 +268,7 @@ fn each_trouble_of_a_server_is_told_once() {
         let copy = Trouble::Diverged { folder: folder.to_owned(), loss: "3 entries were lost".to_owned() };
         rig.world.troubles.push(("a".to_owned(), copy));
         rig.restart(1);
-        rig.check(HOUR_S, &["Server a reports lost changes"]);
+        rig.check(HOUR_S, &["Server a has detected lost changes"]);
         let text = &rig.told.last().unwrap().text;
         assert!(text.contains(folder) && text.contains("3 entries were lost"), "{text}");
     }
