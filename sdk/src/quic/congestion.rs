@@ -56,6 +56,7 @@ impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
         Box::new(PathController {
             cubic: new_cubic(now, current_mtu),
+            mtu: current_mtu,
             path_start: now,
             min_window: 0,
             in_flight: 0,
@@ -147,6 +148,8 @@ pub(crate) fn close(connection: &Connection, code: VarInt, reason: &str) {
 
 struct PathController {
     cubic: Box<dyn Controller>,
+    /// quinn keeps the MTU on a new path, and stops sending if the window is smaller than a packet.
+    mtu: u16,
     /// Packets that were sent before this time say nothing about the current path.
     path_start: Instant,
     min_window: u64,
@@ -165,7 +168,7 @@ impl PathController {
     fn reset(&mut self, now: Instant) {
         self.in_flight = self.in_flight.max(self.cubic.window());
 
-        self.cubic = new_cubic(now, BASE_PACKET_LEN);
+        self.cubic = new_cubic(now, self.mtu);
         self.path_start = now;
         self.min_window = 0;
         self.classifier = LossClassifier::default();
@@ -235,6 +238,7 @@ impl Controller for PathController {
     }
 
     fn on_mtu_update(&mut self, new_mtu: u16) {
+        self.mtu = new_mtu;
         self.min_window = if new_mtu > BASE_PACKET_LEN { MIN_JUMBO_PACKETS * u64::from(new_mtu) } else { 0 };
         self.cubic.on_mtu_update(new_mtu.max(GROWTH_UNIT));
     }
@@ -295,6 +299,20 @@ mod tests {
 
         controller.clone_box().into_any().downcast::<PathController>().unwrap().signals.reopen();
         assert_eq!(controller.window(), filled + REOPENED_BYTES);
+    }
+
+    #[test]
+    fn the_window_on_a_new_path_always_has_room_for_a_long_packet() {
+        let now = Instant::now();
+        let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
+        controller.on_mtu_update(JUMBO_PACKET_LEN);
+
+        controller.clone_box().into_any().downcast::<PathController>().unwrap().signals.reset_for_new_path();
+        controller.on_sent(now, 1, 1);
+        assert!(controller.window() > u64::from(JUMBO_PACKET_LEN));
+
+        controller.on_congestion_event(now, now, true, 1);
+        assert!(controller.window() > u64::from(JUMBO_PACKET_LEN));
     }
 
     #[test]
