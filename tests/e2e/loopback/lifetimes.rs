@@ -18,6 +18,9 @@ async fn with_server(test: impl AsyncFnOnce(&Server)) {
     timeout(2 * STEP_TIMEOUT, Box::pin(test(&server))).await.expect("no call hangs");
 }
 
+/// The most that a new connection accepts while its peer is not running.
+const INITIAL_WINDOW: usize = 40 << 10;
+
 /// Waits until a node has given up a path that became idle just now.
 async fn outlast_an_idle_path(server: &Server, node: &Node) {
     let _carol = start(server, "carol").await;
@@ -112,7 +115,7 @@ async fn a_node_that_a_task_drops_lingers_through_an_outage() {
         let alice = start(server, "alice").await;
         let mut send = alice.connect_when_present("bob").await.unwrap().open_uni().await.unwrap();
         send_signal(bob.process.id(), Signal::SIGSTOP);
-        send.write_all(&vec![7; 300_000]).await.unwrap();
+        send.write_all(&vec![7; INITIAL_WINDOW]).await.unwrap();
         send.finish().unwrap();
         tokio::spawn(async move { drop(alice) }).await.unwrap();
         tokio::time::sleep(OUTAGE).await;
@@ -131,7 +134,7 @@ async fn leave_gives_up_at_its_limit_and_names_the_stream() {
         let connection = alice.connect_when_present("bob").await.unwrap();
         let mut send = connection.open_uni().await.unwrap();
         send_signal(bob.process.id(), Signal::SIGSTOP);
-        send.write_all(&vec![7; 2_000_000]).await.unwrap();
+        send.write_all(&vec![7; INITIAL_WINDOW]).await.unwrap();
         send.finish().unwrap();
         alice.leave().await;
         send_signal(bob.process.id(), Signal::SIGCONT);
