@@ -200,8 +200,9 @@ impl Broker {
         let transcript = Transcript::new(&hello, &challenge);
 
         let rights = Rights::default();
+        let is_early = early_proof.is_some();
         let node = hello.node_id;
-        let joining = Joining { hello, cluster, name, capabilities, transcript, presence, rights };
+        let joining = Joining { hello, cluster, name, capabilities, transcript, presence, rights, is_early };
         if let Some(state) = self.conns.get_mut(&conn) {
             state.phase = Phase::Challenged(Box::new(joining));
             self.send_challenge(now, conn, node, challenge);
@@ -403,8 +404,8 @@ impl Broker {
         }
         let revoked = cluster.newest_revocations(now_unix_ms / 1000);
         let cluster = &self.clusters[&joining.cluster];
-        if self.is_full() && !cluster.members.contains_key(&joining.hello.node_id) {
-            return self.refuse(now, conn, self.full_refusal());
+        if let Some(refusal) = self.check_vacancy(&joining) {
+            return self.refuse(now, conn, refusal);
         }
 
         let Some(certificate) = welcome_certificate(cluster, &joining, now_unix_ms / 1000, not_after_unix_s)
@@ -446,6 +447,18 @@ impl Broker {
         if needs_credential {
             // The cluster became effectively PUBLIC while the request was in flight.
             self.request_stun_credential(conn);
+        }
+    }
+
+    /// Returns a temporary error if the node cannot get a session now.
+    fn check_vacancy(&self, joining: &Joining) -> Option<Refusal> {
+        let is_online = self.clusters[&joining.cluster].members.contains_key(&joining.hello.node_id);
+
+        if is_online && joining.is_early {
+            // The node may have abandoned this request while the registry was checking it.
+            Some(Refusal::new(Code::RateLimited).detail("the node has just joined on another connection"))
+        } else {
+            (!is_online && self.is_full()).then(|| self.full_refusal())
         }
     }
 

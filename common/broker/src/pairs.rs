@@ -179,14 +179,15 @@ impl Broker {
         let node = presence.node;
         let pair = key(&presence.cluster, node, peer);
 
-        // The record is missing if an earlier leader introduced the two nodes.
-        let record = self.pairs.touch(now, pair);
-        record.rate_limited = Some(RateLimited { limit, at: now });
-
-        // A member must not be able to send messages to a node that it was never introduced to.
-        if !record.attempts.is_empty() {
-            self.send(peer_conn, ServerMessage::RateLimited { peer: node, limit });
+        // Only nodes that have met may report on each other. If an earlier leader introduced them,
+        // there is no record, but the peer reports its path again.
+        let has_path = self.presence(peer_conn).is_some_and(|peer| peer.paths.0.contains_key(&node));
+        if !has_path && !self.pairs.records.contains_key(&pair) {
+            return;
         }
+
+        self.pairs.touch(now, pair).rate_limited = Some(RateLimited { limit, at: now });
+        self.send(peer_conn, ServerMessage::RateLimited { peer: node, limit });
     }
 
     /// Returns the most recent report that a relay limited the traffic between two nodes.

@@ -96,6 +96,8 @@ pub(crate) struct Joining {
     pub(crate) transcript: Transcript,
     pub(crate) presence: PresenceId,
     pub(crate) rights: Rights,
+    /// Whether the proof came with the request that opened the connection.
+    pub(crate) is_early: bool,
 }
 
 /// The proofs of a joining node, besides that of its key.
