@@ -13,6 +13,7 @@ mod backlog;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -29,6 +30,9 @@ pub const MAX_BATCH_BYTES: usize = 16 << 10;
 const MAX_DATA_BYTES: usize = 2 << 20;
 /// The space for requests and responses, which is enough for about a thousand of them.
 const MAX_CONTROL_BYTES: usize = 256 << 10;
+/// Once all queues of the process hold this much, each of them is limited to a sixteenth of its space.
+const MAX_TOTAL_BYTES: usize = 64 << 20;
+const PRESSURE_DIVISOR: usize = 16;
 /// The approximate memory that a queued frame needs in addition to its contents.
 const FRAME_OVERHEAD_BYTES: usize = 64;
 /// Relayed data that has waited this long is dropped, whatever the reason for the wait.
@@ -38,6 +42,9 @@ const MAX_DATA_AGE: Duration = Duration::from_secs(2);
 const MAX_SMALL_FRAME_BYTES: usize = 512;
 /// An empty queue keeps memory for at most this many frames.
 const IDLE_CAPACITY: usize = 128;
+
+/// The bytes in all queues of the process.
+static TOTAL_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// Creates a queue.
 #[must_use]
@@ -110,7 +117,9 @@ impl Drop for Sender {
 
 impl Drop for Receiver {
     fn drop(&mut self) {
-        *self.0.queue.lock() = Queue { is_closed: true, ..Queue::default() };
+        let mut queue = self.0.queue.lock();
+        *queue = Queue::default();
+        queue.is_closed = true;
     }
 }
 
@@ -137,11 +146,14 @@ impl Queue {
         } else {
             (&mut self.control_bytes, MAX_CONTROL_BYTES)
         };
+        let is_under_pressure = TOTAL_BYTES.load(Relaxed) >= MAX_TOTAL_BYTES;
+        let limit = if is_under_pressure { limit / PRESSURE_DIVISOR } else { limit };
         if self.is_closed || *used + cost(&frame) > limit {
             return false;
         }
 
         *used += cost(&frame);
+        TOTAL_BYTES.fetch_add(cost(&frame), Relaxed);
         self.frames.push_back((now, frame));
         true
     }
@@ -154,6 +166,7 @@ impl Queue {
             && (batch.is_empty() || batch_bytes + next.len() <= MAX_BATCH_BYTES)
             && let Some((queued_at, frame)) = self.frames.pop_front()
         {
+            TOTAL_BYTES.fetch_sub(cost(&frame), Relaxed);
             if is_data(&frame) {
                 self.data_bytes -= cost(&frame);
                 if self.should_drop(now, now.saturating_duration_since(queued_at), frame.len()) {
@@ -187,6 +200,12 @@ impl Queue {
         let backlog = self.backlog.get_or_insert_with(|| Backlog::new(now));
         backlog.record(now, len, self.data_bytes);
         len > MAX_SMALL_FRAME_BYTES && backlog.take_drop()
+    }
+}
+
+impl Drop for Queue {
+    fn drop(&mut self) {
+        TOTAL_BYTES.fetch_sub(self.data_bytes + self.control_bytes, Relaxed);
     }
 }
 
