@@ -62,7 +62,7 @@ pub(crate) use budget::ReceiveLimits;
 use budget::{Budget, INITIAL_WINDOW};
 pub(crate) use congestion::close;
 pub use error::ConnectError;
-use error::{CLOSE_BUSY, CLOSE_DONE, OVER_BUDGET};
+use error::{BUSY, CLOSE_BUSY, CLOSE_DONE};
 pub(crate) use error::{CLOSE_LOST, DENIED, NOT_PERMITTED, is_turned_away};
 pub(crate) use head_start::EarlyHandshake;
 pub use protocols::ProtocolError;
@@ -314,7 +314,9 @@ impl Quic {
         stream_use: StreamUse,
     ) -> Result<impl Future<Output = Infallible> + Send + use<>, ConnectError> {
         let Some(reservation) = self.budget.admit(peer) else {
-            connection.close(CLOSE_BUSY, OVER_BUDGET);
+            tracing::debug!(%peer, "receive budget is exhausted; closing the new connection");
+            // All versions recognize this reason, and report the data that they sent as undelivered.
+            connection.close(CLOSE_BUSY, BUSY);
             return Err(ConnectError::OverBudget);
         };
 

@@ -5,8 +5,8 @@
 //!
 //! A peer never gets all of the memory that is free, so peers that use up their share slow down only
 //! themselves. Large windows come from the first five eighths of the budget, and one peer gets at
-//! most half of what is left of those. The next quarter is reserved for a small window for every
-//! peer, and the last eighth for new connections.
+//! most half of what is left of those. The next quarter is reserved for small windows, and the last
+//! eighth for new connections.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use parking_lot::Mutex;
 /// The receive window of a new connection. After a few doublings, it is a quarter larger than the
 /// window of a stream, which leaves room for quinn's practice of granting credit in eighths.
 pub(super) const INITIAL_WINDOW: u64 = 40 << 10;
-/// The share that a peer can get even if others have used up the memory for large windows.
-const BASIC_SHARE: u64 = 640 << 10;
+/// The window that a connection can get even if others have used up the memory for large windows.
+const BASIC_WINDOW: u64 = 640 << 10;
 
 /// The memory that a node may use for received data that the application has not read yet.
 #[derive(Debug, Clone, Copy)]
@@ -82,13 +82,17 @@ impl Budget {
     }
 
     /// Returns how large a peer's windows may grow, given the memory that other peers do not use.
-    fn share(&self, available: u64) -> u64 {
+    fn share(&self, available: u64, window: u64, priority: Priority) -> u64 {
         let eighth = self.limits.total / 8;
-        let large = available.saturating_sub(3 * eighth) / 2;
-        let basic = available.saturating_sub(eighth).min(BASIC_SHARE);
-
         // An eighth of the peer's own limit is kept for its new connections.
-        large.max(basic).min(self.limits.per_peer / 8 * 7)
+        let limit = self.limits.per_peer / 8 * 7;
+        let large = (available.saturating_sub(3 * eighth) / 2).min(limit);
+
+        match priority {
+            Priority::Low => large / 2,
+            Priority::High if window < BASIC_WINDOW => (available.saturating_sub(eighth) / 2).min(limit),
+            Priority::High => large,
+        }
     }
 }
 
@@ -119,8 +123,8 @@ impl Reservation {
         let Usage { total, peers } = &mut *self.budget.usage.lock();
         let held = peers.entry(self.peer).or_default();
 
-        let share = self.budget.share(self.budget.limits.total - *total + held.bytes);
-        let share = if priority == Priority::Low { share / 2 } else { share };
+        let available = self.budget.limits.total - *total + held.bytes;
+        let share = self.budget.share(available, self.window, priority);
         let growth = self.window.min(share.saturating_sub(held.bytes));
 
         *total += growth;
@@ -204,8 +208,9 @@ mod tests {
 
         let held: Vec<_> = (0..200).map(|number| largest_window(&budget, peer(number))).collect();
 
-        assert!(held.iter().all(|reservation| reservation.window() >= BASIC_SHARE));
+        assert!(held.iter().all(|reservation| reservation.window() >= BASIC_WINDOW));
         assert!(sum(&held) <= 512 * MIB);
+        assert_eq!(largest_window(&budget, peer(30)).window(), BASIC_WINDOW);
     }
 
     #[test]

@@ -23,8 +23,6 @@ pub(super) const CLOSE_NOT_ACCEPTED: VarInt = VarInt::from_u32(4);
 /// The reasons for [`CLOSE_BUSY`] and [`CLOSE_NOT_ACCEPTED`]. Applications may use the same codes.
 pub(super) const BUSY: &[u8] = b"this node does not take connections so fast";
 pub(super) const NOT_ACCEPTED: &[u8] = b"this node does not accept the protocol any more";
-/// A second reason for [`CLOSE_BUSY`].
-pub(super) const OVER_BUDGET: &[u8] = b"the receive budget has no room for another connection";
 
 /// The reason for closing an open connection that the rules no longer allow.
 pub(crate) const DENIED: &str = "the server no longer permits this connection";
@@ -33,7 +31,7 @@ pub(crate) const NOT_PERMITTED: &[u8] = b"no access rule allows this connection"
 
 /// Whether the peer closed a connection before its application got it. The peer's QUIC may have acknowledged data all the same.
 pub(crate) fn is_turned_away(error: &ConnectionError) -> bool {
-    matches!(error, ConnectionError::ApplicationClosed(close) if [BUSY, OVER_BUDGET, NOT_ACCEPTED, NOT_PERMITTED].contains(&&*close.reason))
+    matches!(error, ConnectionError::ApplicationClosed(close) if [BUSY, NOT_ACCEPTED, NOT_PERMITTED].contains(&&*close.reason))
 }
 
 /// An error that occurred during the QUIC handshake with a peer.
