@@ -146,5 +146,5 @@ fn a_server_joins_by_host_name() {
     let (_, addr) = line.split_once("listening raft 127.0.0.1:").expect("its address");
     let port = addr.split_whitespace().next().expect("a port").to_owned();
     servers.start(1, &["--join", &format!("localhost:{port}")]);
-    servers.running[1].process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
+    servers.until(|servers| servers.len() == 2 && servers.iter().all(|server| server["behind"] == 0));
 }
