@@ -88,7 +88,8 @@ pub(crate) fn compare(
     let number = names.cluster(cluster).and_then(|cluster| names.node(cluster.number, node));
     let Some(number) = number.map(|node| node.number) else { return Ok(SyncResponse::default()) };
     drop(names);
-    let (mut answer, mut failure) = (SyncResponse::default(), None);
+    let mut answer = SyncResponse::default();
+    let mut failure = None;
     // The list is read only once, and not kept: it may have millions of blocks.
     let known = listed(store, &snapshot, number, question.range.clone()).map_while(|block| match block {
         Ok(block) => {

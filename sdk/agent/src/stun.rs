@@ -103,7 +103,7 @@ pub(crate) use meetpoint_stun::message::Class;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Method {
     Binding,
-    /// An answer of the relay, to one of the requests in [`TurnRequest`].
+    /// The relay's response to a [`TurnRequest`].
     Turn,
     /// Bytes of a peer, through the relay.
     Data,

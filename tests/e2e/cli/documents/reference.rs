@@ -270,7 +270,8 @@ fn page() -> String {
 
 #[test]
 fn the_configuration_reference_is_generated_from_the_flags() {
-    let (path, page) = (root().join("docs/reference/configuration.md"), page());
+    let path = root().join("docs/reference/configuration.md");
+    let page = page();
     if std::env::var_os(UPDATE_VARIABLE).is_some() {
         fs::write(&path, &page).expect("the document is written");
     }

@@ -42,7 +42,8 @@ async fn check(before: Before, limit_s: u64, reason: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn silence_ends_a_connection() {
-    let (idle, slow) = ("idle timeout", "timed out while receiving a frame");
+    let idle = "idle timeout";
+    let slow = "timed out while receiving a frame";
     check(Before::Nothing, 10, idle).await;
     check(Before::HalfAFrame, 10, slow).await;
     check(Before::Binding, 60, idle).await;
