@@ -1,27 +1,25 @@
 //! [`Node`], the main entry point of the crate.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use meetpoint_proto::wire::{MemberReport, Offer};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId, Reachability};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::api::command::Command;
+#[cfg(doc)]
 use crate::api::connection::Connection;
 use crate::api::context::NodeContext;
 use crate::api::event::{Classification, Events, Peer};
-use crate::api::lease::{self, Lease, LeaseError};
-use crate::api::protocol::{ConnectError, Dialer, PeerRef, Protocol};
-use crate::api::room::{Room, RoomError};
+#[cfg(doc)]
+use crate::api::protocol::ConnectError;
+use crate::api::protocol::{Dialer, Protocol};
 use crate::api::shared::Shared;
 use crate::driver::Stage;
 use crate::node::addons::Addons;
 use crate::node::shutdown::Shutdown;
 use crate::node::start_error::{StartError, parse_secrets};
-use crate::quic::ProtocolError;
 use crate::server::signed_request::SignedRequest;
 use crate::server::stream::OpenError;
 use crate::socket::mux::{Mux, SocketStats};
@@ -29,6 +27,8 @@ use crate::tasks::{TaskFailure, Tasks};
 
 mod addons;
 pub(crate) mod builder;
+mod connect;
+mod coordination;
 mod explain;
 mod first_join;
 mod power;
@@ -92,9 +92,6 @@ pub struct Node {
     stage: watch::Receiver<Stage>,
     shutdown: Arc<Shutdown>,
 }
-
-/// Protocol names with this prefix are reserved for internal use.
-const RESERVED: &str = "meetpoint";
 
 /// The components that [`Builder::start`] assembles into a node.
 ///
@@ -574,355 +571,5 @@ impl Node {
 
     fn commands(&self) -> &mpsc::Sender<Command> {
         &self.dialer().commands
-    }
-
-    /// Connects to a peer that is currently online.
-    ///
-    /// You can specify the peer by name or by ID (see [`PeerRef`]). Names are not case-sensitive.
-    /// The peer receives the connection from [`Node::accept`]. To wait for a peer that is offline,
-    /// use [`Node::connect_when_present`].
-    ///
-    /// If this node is disconnected from the server and does not already have a path to the peer,
-    /// the call waits until the node reconnects. Use [`tokio::time::timeout`] to limit the wait.
-    ///
-    /// # Errors
-    ///
-    /// - [`ConnectError::Refused`] if the peer is offline or does not exist
-    ///   ([`Code::PeerOffline`]), if no path to it was found ([`Code::NoPath`]), or if access rules
-    ///   forbid the protocol ([`Code::AccessDenied`]). In a cluster with access rules, an offline
-    ///   or inaccessible peer is usually reported as [`Code::UnknownPeer`], to avoid revealing
-    ///   whether it exists. The server can also reject the request with other codes.
-    /// - [`ConnectError::Handshake`] if a path was found, but the QUIC handshake failed.
-    /// - [`ConnectError::NodeEnded`] if this node has shut down.
-    ///
-    /// # Cancel safety
-    ///
-    /// Canceling this method abandons the attempt and leaves no connection open. The search for a
-    /// path continues for a few seconds, so another call for the same peer does not have to start
-    /// over.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// let connection = node.connect("bob").await?;
-    /// println!("connected to {}", connection.peer());
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// Handling a peer that is offline:
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// use meetpoint::{Code, ConnectError};
-    ///
-    /// match node.connect("bob").await {
-    ///     Ok(connection) => println!("connected to {}", connection.peer()),
-    ///     Err(ConnectError::Refused(refusal)) if refusal.code == Code::PeerOffline => {
-    ///         println!("bob is offline");
-    ///     }
-    ///     Err(error) => return Err(error.into()),
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// [`Code::AccessDenied`]: crate::Code::AccessDenied
-    /// [`Code::NoPath`]: crate::Code::NoPath
-    /// [`Code::PeerOffline`]: crate::Code::PeerOffline
-    /// [`Code::UnknownPeer`]: crate::Code::UnknownPeer
-    pub async fn connect(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
-        self.protocol.connect(peer).await
-    }
-
-    /// Connects to a peer, waiting for it to come online if necessary.
-    ///
-    /// If the peer goes offline during the attempt, this method waits for it to return and tries
-    /// again. There is no time limit, so use [`tokio::time::timeout`] if you need one.
-    ///
-    /// # Errors
-    ///
-    /// Returns the same errors as [`Node::connect`], except that it waits if the peer is offline or
-    /// has not joined yet.
-    ///
-    /// # Cancel safety
-    ///
-    /// As with [`Node::connect`], canceling this method abandons the attempt and leaves no
-    /// connection open.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// use std::time::Duration;
-    ///
-    /// use tokio::time::timeout;
-    ///
-    /// let connecting = node.connect_when_present("bob");
-    /// let connection = timeout(Duration::from_secs(60), connecting).await??;
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub async fn connect_when_present(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
-        self.protocol.connect_when_present(peer).await
-    }
-
-    /// Waits for the next incoming connection, or returns `None` if the node has shut down.
-    ///
-    /// This method returns connections that peers open with [`Node::connect`] or
-    /// [`Node::connect_when_present`]. Up to 64 of them can be waiting to be accepted. While that
-    /// queue is full, new connections are closed.
-    ///
-    /// # Cancel safety
-    ///
-    /// This method is cancel safe. If it is used in `tokio::select!` and another branch completes
-    /// first, no connection is lost.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// # async fn handle(_: meetpoint::Connection) {}
-    /// while let Some(connection) = node.accept().await {
-    ///     println!("connection from {}", connection.peer_name());
-    ///     tokio::spawn(handle(connection));
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub async fn accept(&self) -> Option<Connection> {
-        self.protocol.accept().await
-    }
-
-    /// Enters a room, which is a named group in which nodes can discover each other.
-    ///
-    /// The node stays in the room until the returned [`Room`] is dropped. Room names follow the
-    /// same rules as [node names](crate::Builder::name), but are case-sensitive.
-    ///
-    /// This call waits until the node is connected to its [home server](Node::membership). If the
-    /// node's [pass](crate::Builder::pass) does not grant access to the room, the node fetches a
-    /// new pass and tries once more.
-    ///
-    /// # Errors
-    ///
-    /// - [`RoomError::Name`] if the name is invalid.
-    /// - [`RoomError::InUse`] if this node is already in the room.
-    /// - [`RoomError::Refused`] if the node may not enter the room ([`Code::AccessDenied`]), if the
-    ///   room is full ([`Code::RoomFull`]), if the node is already in 32 rooms
-    ///   ([`Code::TooManyRooms`]), or if the server does not support rooms.
-    /// - [`RoomError::NodeEnded`] if this node has shut down.
-    ///
-    /// # Cancel safety
-    ///
-    /// If this method is canceled after the node has entered the room, the node leaves the room.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// let mut room = node.room("game-7").await?;
-    /// let opponent = room.next_joined().await?;
-    /// let connection = node.connect(&opponent).await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// [`Code::AccessDenied`]: crate::Code::AccessDenied
-    /// [`Code::RoomFull`]: crate::Code::RoomFull
-    /// [`Code::TooManyRooms`]: crate::Code::TooManyRooms
-    pub async fn room(&self, name: &str) -> Result<Room, RoomError> {
-        self.room_with(name, BTreeMap::new()).await
-    }
-
-    /// Enters a room like [`Node::room`] and shares metadata with the other members.
-    ///
-    /// Other members see the metadata in [`RoomMember::metadata`]. The limits are the same as for
-    /// [`Builder::metadata`].
-    ///
-    /// # Errors
-    ///
-    /// Returns [`RoomError::Metadata`] if the metadata is invalid or too large. The other errors
-    /// are the same as for [`Node::room`].
-    ///
-    /// # Cancel safety
-    ///
-    /// If this method is canceled after the node has entered the room, the node leaves the room.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// use std::collections::BTreeMap;
-    ///
-    /// let metadata = BTreeMap::from([("role".to_owned(), "host".to_owned())]);
-    /// let room = node.room_with("game-7", metadata).await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// [`Builder::metadata`]: crate::Builder::metadata
-    /// [`RoomMember::metadata`]: crate::RoomMember::metadata
-    pub async fn room_with(&self, name: &str, metadata: BTreeMap<String, String>) -> Result<Room, RoomError> {
-        Room::enter(self.dialer(), name, metadata).await
-    }
-
-    /// Acquires a lease, waiting until it is available.
-    ///
-    /// A lease is a named lock that at most one node in the cluster holds at a time. Waiting nodes
-    /// acquire it in first-come, first-served order. The lease is renewed automatically until the
-    /// returned [`Lease`] is dropped. If this node crashes or is disconnected, another node can
-    /// acquire the lease once `ttl` has elapsed.
-    ///
-    /// # Errors
-    ///
-    /// If an error is returned, the lease was not acquired.
-    ///
-    /// - [`LeaseError::Name`] if the name is invalid.
-    /// - [`LeaseError::Ttl`] if `ttl` is not between one second and one hour.
-    /// - [`LeaseError::Lost`] if the server responded too slowly for the requested `ttl`.
-    /// - [`LeaseError::Refused`] if the request was rejected, for example by access rules or
-    ///   because there are too many leases.
-    /// - [`LeaseError::NodeEnded`] if this node has shut down.
-    ///
-    /// # Cancel safety
-    ///
-    /// If this method is canceled, the node loses its place in the queue. If the lease has just
-    /// been granted, it is released.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// # async fn write_report() {}
-    /// use std::time::Duration;
-    ///
-    /// let lease = node.lease("nightly-report", Duration::from_secs(10)).await?;
-    /// tokio::select! {
-    ///     () = write_report() => {}
-    ///     () = lease.lost() => eprintln!("lost the lease before the report was finished"),
-    /// }
-    /// lease.release().await;
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub async fn lease(&self, name: &str, ttl: Duration) -> Result<Lease, LeaseError> {
-        lease::take(self.dialer(), name, ttl, true).await
-    }
-
-    /// Acquires a lease if it is currently available.
-    ///
-    /// Unlike [`Node::lease`], this method does not wait for the current holder to release the
-    /// lease.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`LeaseError::Held`], which identifies the holder, if the lease is already held. The
-    /// other errors are the same as for [`Node::lease`].
-    ///
-    /// # Cancel safety
-    ///
-    /// This method is cancel safe. If the lease is granted after the call is canceled, it is
-    /// released.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// use std::time::Duration;
-    ///
-    /// use meetpoint::LeaseError;
-    ///
-    /// match node.try_lease("nightly-report", Duration::from_secs(10)).await {
-    ///     Ok(lease) => println!("acquired the lease with token {}", lease.token()),
-    ///     Err(LeaseError::Held { name, .. }) => println!("the lease is held by {name}"),
-    ///     Err(error) => return Err(error.into()),
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub async fn try_lease(&self, name: &str, ttl: Duration) -> Result<Lease, LeaseError> {
-        lease::take(self.dialer(), name, ttl, false).await
-    }
-
-    /// Proposes a value for a cluster-wide decision and returns the value that was chosen.
-    ///
-    /// A decision is a named value that can be written only once. The first value that any node
-    /// proposes for `name` wins, and every caller receives that value. The server keeps a decision
-    /// for one week, or until a node lists its name in `forget`.
-    ///
-    /// If the node is disconnected from the server, this call waits until it reconnects.
-    ///
-    /// # Errors
-    ///
-    /// - [`LeaseError::Name`] if `name` or one of the names in `forget` is invalid.
-    /// - [`LeaseError::Decision`] if `value` is longer than 255 bytes, or if `forget` contains more
-    ///   than 64 names.
-    /// - [`LeaseError::Refused`] if the request was rejected.
-    /// - [`LeaseError::NodeEnded`] if this node has shut down.
-    ///
-    /// In the last two cases, the proposed value may have been stored anyway.
-    ///
-    /// # Cancel safety
-    ///
-    /// If the returned future is dropped before it completes, the proposed value may still be
-    /// stored. Call this method again to find out which value was chosen.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// let color = node.decide("color", b"green", &[]).await?;
-    /// if color != b"green" {
-    ///     println!("another node proposed a different color first");
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn decide(
-        &self,
-        name: &str,
-        value: &[u8],
-        forget: &[&str],
-    ) -> impl Future<Output = Result<Vec<u8>, LeaseError>> + Send + use<> {
-        lease::decide(self.dialer().clone(), name, value, forget)
-    }
-
-    /// Registers an application protocol and returns a handle for opening and accepting its
-    /// connections.
-    ///
-    /// Each protocol's connections are separate from those of other protocols and from those made
-    /// with [`Node::connect`] and [`Node::accept`]. The node accepts connections for the protocol
-    /// until the returned [`Protocol`] and all of its clones are dropped.
-    ///
-    /// `name` is used as the ALPN identifier (RFC 7301), so both peers must use the same one. It is
-    /// a good idea to include a version, as in `chat/1`.
-    ///
-    /// # Errors
-    ///
-    /// - [`ProtocolError::Name`] if the name is empty or longer than 255 bytes.
-    /// - [`ProtocolError::InUse`] if the protocol is already registered, or if the name starts with
-    ///   the reserved prefix `meetpoint`.
-    /// - [`ProtocolError::TooMany`] if the node already has 32 protocols, including the ones that
-    ///   it uses internally.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// let chat = node.protocol("chat/1")?;
-    /// let files = node.protocol("files/1")?;
-    ///
-    /// // A large file transfer does not hold up the chat messages.
-    /// let chat_connection = chat.connect("bob").await?;
-    /// let file_connection = files.connect("bob").await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn protocol(&self, name: &str) -> Result<Protocol, ProtocolError> {
-        if name.starts_with(RESERVED) {
-            return Err(ProtocolError::InUse);
-        }
-        Protocol::new(name, self.dialer().clone())
     }
 }

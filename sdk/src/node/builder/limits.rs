@@ -1,0 +1,206 @@
+//! Builder methods for timeouts and memory limits.
+
+use std::time::Duration;
+
+use super::Builder;
+#[cfg(doc)]
+use crate::node::Node;
+use crate::quic::ReceiveLimits;
+
+/// Minimum delay between connection attempts, which prevents a busy loop.
+const MIN_RETRY: Duration = Duration::from_millis(10);
+/// Upper limit for the path loss timeout, the linger timeout and the maximum age of a datagram.
+const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
+/// Stands in for an unlimited duration. `Duration::MAX` would overflow an `Instant`.
+const FOREVER: Duration = Duration::from_hours(24 * 365 * 30);
+
+impl Builder {
+    /// Sets the initial and maximum delay between attempts to reach a server.
+    ///
+    /// The delay doubles after each failure, with random jitter. The defaults are 1 second and 30
+    /// seconds. Values below 10 ms are raised to 10 ms.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .backoff(Duration::from_millis(200), Duration::from_secs(5))
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn backoff(mut self, base: Duration, max: Duration) -> Self {
+        (self.backoff.base, self.backoff.max) = (base.max(MIN_RETRY), max.max(MIN_RETRY));
+        self
+    }
+
+    /// Shuts the node down if it is unable to join through any server within `limit`.
+    ///
+    /// During startup, this limit replaces [`Builder::start_timeout`]. If the limit is reached
+    /// after the node has started, the node emits [`Event::GivenUp`]. By default, a node that has
+    /// started keeps reconnecting indefinitely.
+    ///
+    /// [`Event::GivenUp`]: crate::Event::GivenUp
+    pub fn give_up_after(mut self, limit: Duration) -> Self {
+        self.backoff.give_up_after = Some(limit.min(FOREVER));
+        self
+    }
+
+    /// Sets how long [`Builder::start`] keeps trying to join the cluster.
+    ///
+    /// Defaults to 30 seconds. If [`Builder::give_up_after`] is set, that limit applies instead.
+    /// Time spent waiting for the operator to approve the node does not count toward the start
+    /// timeout, but it does count toward `give_up_after`.
+    ///
+    /// If no server is listening at any of the configured addresses, the node logs a warning
+    /// immediately but keeps trying, because the server may still be starting. To fail quickly
+    /// instead, use a timeout of about one second.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .start_timeout(Duration::from_secs(5))
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn start_timeout(mut self, timeout: Duration) -> Self {
+        self.start_timeout = timeout.min(FOREVER);
+        self
+    }
+
+    /// Sets how long a connection stays open after it loses its path to the peer.
+    ///
+    /// If a new path is found in time, all streams continue where they left off. With a long
+    /// timeout, such as two hours, connections can survive while a laptop is asleep, as idle TCP
+    /// connections do.
+    ///
+    /// Defaults to 40 seconds and is capped at one day. If the two nodes use different timeouts,
+    /// the shorter one applies. If the server reports that the peer has shut down, the connection
+    /// closes within 40 seconds regardless of this setting.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .path_loss_timeout(Duration::from_secs(2 * 60 * 60))
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn path_loss_timeout(mut self, timeout: Duration) -> Self {
+        self.quic.path_loss_timeout = timeout.min(MAX_WAIT);
+        self
+    }
+
+    /// Sets how long a closing connection keeps trying to deliver data that has already been
+    /// written.
+    ///
+    /// A connection *lingers* in this way when its last handle is dropped, when you call
+    /// [`Connection::close_gracefully`], and when the node leaves the cluster or is dropped. It
+    /// closes as soon as the peer has acknowledged all data. During a graceful close or a node
+    /// shutdown, it also gives up if the peer does not respond for 10 seconds.
+    /// [`Node::undelivered`] lists the connections that closed with unacknowledged data.
+    ///
+    /// Defaults to 60 seconds and is capped at one day.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    ///
+    /// use meetpoint::Node;
+    ///
+    /// let node = Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .linger(Duration::from_secs(5))
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`Connection::close_gracefully`]: crate::Connection::close_gracefully
+    pub fn linger(mut self, limit: Duration) -> Self {
+        self.connections.linger = limit.min(MAX_WAIT);
+        self
+    }
+
+    /// Limits the memory for received data that the application has not read yet, across all peers.
+    ///
+    /// The default is 512 MiB, and the minimum is 1 MiB. Each connection reserves 40 KiB, and more
+    /// when its peer needs it to send faster. The memory returns to the budget when the connection
+    /// and its streams have been dropped. As the budget fills up, further connections get less of it
+    /// and are slower. If it is exhausted, new connections fail with [`HandshakeError::OverBudget`].
+    ///
+    /// One peer can use less than a third of the budget for large transfers. See also
+    /// [`Builder::receive_budget_per_peer`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = meetpoint::Node::builder("https://rendezvous.example:8080")
+    ///     .name("sensor")
+    ///     .join_token(token)
+    ///     .receive_budget(32 << 20)
+    ///     .receive_budget_per_peer(8 << 20)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// [`HandshakeError::OverBudget`]: crate::HandshakeError::OverBudget
+    pub fn receive_budget(mut self, bytes: u64) -> Self {
+        self.quic.receive.total = bytes.max(ReceiveLimits::MIN);
+        self
+    }
+
+    /// Limits the part of the [receive budget](Builder::receive_budget) that one peer can use.
+    ///
+    /// The default is 128 MiB, and the minimum is 1 MiB. The limit covers all connections with that
+    /// peer. A peer that reaches it must wait until the application reads some of its data.
+    pub fn receive_budget_per_peer(mut self, bytes: u64) -> Self {
+        self.quic.receive.per_peer = bytes.max(ReceiveLimits::MIN);
+        self
+    }
+
+    /// Sets how long an outgoing datagram may be queued on a slow path before it is dropped.
+    ///
+    /// Defaults to 250 ms and is capped at one day. Dropped datagrams are counted in
+    /// [`ConnectionStats::dropped_datagrams`].
+    ///
+    /// [`ConnectionStats::dropped_datagrams`]: crate::ConnectionStats::dropped_datagrams
+    pub fn datagram_max_age(mut self, age: Duration) -> Self {
+        self.connections.datagram_max_age = age.min(MAX_WAIT);
+        self
+    }
+}
