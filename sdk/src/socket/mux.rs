@@ -52,6 +52,7 @@ mod family;
 mod forwarded;
 mod head_start;
 mod stats;
+mod unbatch;
 
 use early::{EarlyPackets, Origin};
 pub(crate) use family::BindError;
@@ -59,6 +60,7 @@ use family::{Family, host_has_ipv6};
 use head_start::HeadStarts;
 use stats::Counters;
 pub use stats::SocketStats;
+use unbatch::Unbatcher;
 
 /// STUN messages waiting for the driver. A punch is tens of them; a flood is dropped here.
 const STUN_QUEUE: usize = 256;
@@ -92,6 +94,7 @@ pub(crate) struct Mux {
     early: EarlyPackets,
     head_starts: HeadStarts,
     pieces: Pieces,
+    unbatcher: Mutex<Unbatcher>,
     /// The streams to a relay.
     streams: StreamQueues,
     forwarding: Forwarding,
@@ -124,6 +127,10 @@ impl Mux {
             }
             None => None,
         };
+        // The kernel only combines packets if the socket has enabled GRO.
+        let has_gro = std::iter::once(&v4).chain(&v6).any(|family| family.max_receive_segments() > 1);
+        let max_batch_len = if has_gro { u16::MAX } else { JUMBO_PACKET_LEN };
+
         let (punch_sockets, arrived) = PunchSockets::new(Arc::clone(&egress), sender.clone());
         let mux = Self {
             punch_sockets,
@@ -138,6 +145,7 @@ impl Mux {
             early: EarlyPackets::default(),
             head_starts: HeadStarts::default(),
             pieces: Pieces::default(),
+            unbatcher: Mutex::new(Unbatcher::new(max_batch_len.into())),
             streams: StreamQueues::default(),
             forwarding: Forwarding::default(),
             local: SyntheticAddr::of(local),
@@ -295,6 +303,24 @@ impl Mux {
             }
             Base::Probe | Base::Survey | Base::Extra(_) | Base::Carrier(_) => Ok(()),
         }
+    }
+
+    /// Receives batches of QUIC packets, each from one verified peer.
+    fn poll_batches(
+        &self,
+        cx: &mut Context<'_>,
+        buffers: &mut [IoSliceMut<'_>],
+        metas: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        let batches = ready!(self.poll_sockets(cx, buffers, metas))?;
+
+        let sources = self.paths.sources();
+        for (buffer, meta) in buffers.iter_mut().zip(metas).take(batches).filter(|(_, meta)| meta.len > 0) {
+            sources.count_received(meta.addr);
+            self.pieces.extract(buffer, meta, |sender, packet| self.relayed.push(sender, packet));
+        }
+
+        Poll::Ready(Ok(batches))
     }
 
     /// Returns as soon as one socket has something. QUIC calls again until both are pending and have its waker.
@@ -476,13 +502,7 @@ impl AsyncUdpSocket for Mux {
         bufs: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        let messages = ready!(self.poll_sockets(cx, bufs, meta))?;
-        let sources = self.paths.sources();
-        for (buffer, meta) in bufs.iter_mut().zip(meta).take(messages).filter(|(_, meta)| meta.len > 0) {
-            sources.count_received(meta.addr);
-            self.pieces.extract(buffer, meta, |sender, packet| self.relayed.push(sender, packet));
-        }
-        Poll::Ready(Ok(messages))
+        self.unbatcher.lock().poll(bufs, meta, |buffers, metas| self.poll_batches(cx, buffers, metas))
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -492,13 +512,6 @@ impl AsyncUdpSocket for Mux {
     /// The least of both sockets, since either may send a batch.
     fn max_transmit_segments(&self) -> usize {
         self.families().map(Family::max_transmit_segments).min().unwrap_or(1)
-    }
-
-    /// The most of both sockets, since a batch may arrive at either. QUIC makes room for so many of the longest packets, and a batch has
-    /// 64 KB at most.
-    fn max_receive_segments(&self) -> usize {
-        let most = self.families().map(Family::max_receive_segments).max().unwrap_or(1);
-        most.min(u16::MAX.div_ceil(JUMBO_PACKET_LEN).into())
     }
 
     fn may_fragment(&self) -> bool {
