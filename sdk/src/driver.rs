@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 mod access;
 mod connects;
+mod head_start;
 mod idle;
 mod leases;
 mod meet;

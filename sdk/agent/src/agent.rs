@@ -21,6 +21,7 @@
 
 mod access;
 mod detours;
+mod head_start;
 mod membership;
 mod offers;
 mod peers;

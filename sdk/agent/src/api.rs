@@ -496,6 +496,16 @@ pub enum Output {
         /// The channel.
         channel: Option<Channel>,
     },
+    /// A channel to a peer without a path has been requested on a stream. A stream keeps its frames
+    /// in order, so the first packet of a handshake can already be sent on the channel.
+    ChannelRequested {
+        /// The peer.
+        peer: NodeId,
+        /// The pair, which is not verified.
+        pair: CandidatePair,
+        /// The channel.
+        channel: Channel,
+    },
     /// A relay's rate limit is dropping packets to or from a peer. This repeats every few seconds
     /// for as long as the limit is exceeded.
     RateLimited {

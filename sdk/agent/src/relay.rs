@@ -561,14 +561,20 @@ impl Relays {
         }
     }
 
-    /// Binds a channel for a pair that is about to carry data. Does nothing unless the pair uses
-    /// one of these allocations.
-    pub(crate) fn bind(&mut self, now: Instant, env: &mut Env, pair: CandidatePair) {
-        if let Base::Relay(id) = pair.base
-            && let Some(client) = self.clients.get_mut(&id)
-        {
-            client.bind(env, now, pair.remote);
-        }
+    /// Binds a channel to a peer that is about to exchange data. Returns the channel if this call
+    /// has requested it.
+    pub(crate) fn bind(
+        &mut self,
+        now: Instant,
+        env: &mut Env,
+        id: AllocationId,
+        to: SocketAddr,
+    ) -> Option<Channel> {
+        let client = self.clients.get_mut(&id)?;
+        let number = client.bind(env, now, to)?;
+
+        let Access { socket, server, .. } = *client.access();
+        Some(Channel { socket, server, number })
     }
 
     /// Processes the clients' pending events and removes clients that have closed.

@@ -8,19 +8,18 @@ use std::time::Instant;
 use meetpoint_agent::{Base, CandidatePair, Ended, Input, Output, Socket, StreamId, StreamTransport};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::explain::RateLimited;
-use meetpoint_proto::name::means_node;
 use meetpoint_proto::wire::{ClientMessage, Refusal};
 
 use super::probe::{Probe, ProbeDatagram};
 use super::relay_stream;
 use super::{Driver, Stage};
-use crate::api::command::HeadStart;
 use crate::api::event::{Classification, Event, Peer};
 use crate::api::path_info::PathInfo;
 use crate::api::shared::{Identity, NoUdp};
 use crate::server::control::{self, Channel};
 use crate::server::relay_route::RelayRoute;
-use crate::socket::paths::{Departure, SyntheticAddr};
+use crate::socket::mux::Evidence;
+use crate::socket::paths::{Departure, Route, SyntheticAddr};
 use crate::sources::pool::ConnectFailure;
 
 impl Driver {
@@ -78,7 +77,10 @@ impl Driver {
                 }
                 Output::Hear { peer, pair } => {
                     self.accept_from(peer, pair);
-                    self.give_head_start(peer, pair);
+                    self.head_start_after_check(peer, pair);
+                }
+                Output::ChannelRequested { peer, pair, channel } => {
+                    self.give_head_start(peer, pair, Route::Relayed(channel), Evidence::Candidate);
                 }
                 Output::OpenIntroducer { peer } => self.open_introducer(peer),
                 Output::CloseIntroducer { peer } => self.meet.close_introducer(&peer),
@@ -231,25 +233,6 @@ impl Driver {
         }
         self.parts.mux.end_head_start(&peer);
         self.parts.mux.release_early_packets(Instant::now());
-    }
-
-    /// Lets one waiting `connect` call start its handshake, after the peer's check has arrived on
-    /// `pair`.
-    fn give_head_start(&mut self, peer: NodeId, pair: CandidatePair) {
-        let agent = &self.parts.agent;
-        let Some((rtt, name)) = agent.head_start_rtt(&peer, pair).zip(agent.peer_name(&peer)) else { return };
-        let waiting = self.head_starts.iter().position(|(name_or_id, caller)| {
-            !caller.is_closed() && means_node(name_or_id, &peer, name.as_str())
-        });
-
-        if let Some(index) = waiting
-            && !self.parts.is_relay_only
-            && self.parts.mux.begin_head_start(Instant::now(), &peer, pair)
-        {
-            let (_, caller) = self.head_starts.remove(index);
-            // The call may have been cancelled just now.
-            let _ = caller.send(HeadStart { peer, permit: agent.peer_permit(&peer), rtt });
-        }
     }
 
     fn accept_from(&self, peer: NodeId, pair: CandidatePair) {

@@ -54,9 +54,10 @@ mod head_start;
 mod stats;
 mod unbatch;
 
-use early::{EarlyPackets, Origin};
+use early::EarlyPackets;
 pub(crate) use family::BindError;
 use family::{Family, host_has_ipv6};
+pub(crate) use head_start::Evidence;
 use head_start::HeadStarts;
 use stats::Counters;
 pub use stats::SocketStats;
@@ -199,7 +200,7 @@ impl Mux {
         };
         let channel = Channel { socket: Base::Stream(stream), server, number };
         let sources = self.paths.sources();
-        self.early.hold(&sources, Origin::Relayed(channel), data);
+        self.hold_early(&sources, Route::Relayed(channel), data);
         match sources.peer_for_channel(channel) {
             Some(sender) => {
                 count(&self.counters.quic, 1);
@@ -407,7 +408,7 @@ impl Mux {
         for (buffer, meta) in buffers.iter_mut().zip(metas) {
             meta.addr = self.egress.nat64.incoming(meta.addr);
             let source = meta.addr;
-            self.early.hold_first(&sources, buffer, meta);
+            self.hold_first_early(&sources, buffer, meta);
             if sources.is_relay(addr::unmap(source)) {
                 let tally = self.sort_relayed(&sources, buffer, meta, received);
                 self.count_all(tally);
@@ -479,13 +480,17 @@ impl AsyncUdpSocket for Mux {
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         last_packet::note(transmit);
+        let packet_len = transmit.segment_size.unwrap_or(transmit.contents.len());
+
         let Some((route, is_jumbo)) = self.paths.route(transmit.destination, transmit.contents.len()) else {
-            if !self.send_ahead(transmit) {
+            let peer = SyntheticAddr::from_socket_addr(transmit.destination);
+            let mut packets = transmit.contents.chunks(packet_len.max(1));
+            if !peer.is_some_and(|peer| packets.all(|packet| self.send_ahead(peer, packet))) {
                 count(&self.counters.no_path, 1);
             }
             return Ok(());
         };
-        let packet_len = transmit.segment_size.unwrap_or(transmit.contents.len());
+
         if is_jumbo || packet_len <= BASE_PACKET_LEN.into() {
             return self.send_by_route(route, transmit);
         }

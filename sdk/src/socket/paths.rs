@@ -12,8 +12,8 @@
 //! A path must pass an authenticated connectivity check before it is added to the table. Synthetic
 //! addresses bypass QUIC's own path validation, so nothing else stops an attacker from tricking the
 //! node into flooding a third party. The table is also the only thing that keeps datagrams from
-//! unknown senders from reaching QUIC. Only the first packets of a handshake may be sent without a
-//! path (see `mux::head_start`).
+//! unknown senders from reaching QUIC. Only the first packets of a handshake may be exchanged
+//! without a path (see `mux::head_start`).
 //!
 //! The table does not choose paths. The agent decides which path is best and when to switch.
 

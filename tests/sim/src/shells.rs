@@ -96,7 +96,7 @@ impl World {
                 // The model's routers map no ports.
                 Output::Membership(_) | Output::MapPort { .. } | Output::Lease { .. } => {}
                 Output::FetchPass | Output::Permit { .. } | Output::Rules(_) | Output::Room { .. } => {}
-                Output::RateLimited { .. } => {}
+                Output::RateLimited { .. } | Output::ChannelRequested { .. } => {}
                 Output::Event(event) => self.event(index, &event),
                 Output::Ended(ended) => self.nodes[index].over = Some(ended),
             }

@@ -46,9 +46,6 @@ const MAX_REINTRODUCTIONS: usize = 32;
 /// The delay before retrying a request that failed because the peer's certificate was expired or
 /// not yet valid. The delay gives both nodes time to obtain new certificates.
 const CERTIFICATE_RETRY_DELAY_MS: u64 = 1_000;
-/// The shortest round-trip time to the server at which a handshake is started early. On faster
-/// networks, the saving is negligible.
-const MIN_HEAD_START_RTT: Duration = Duration::from_millis(20);
 
 /// A peer that this node has been introduced to.
 #[derive(Debug)]
@@ -133,28 +130,6 @@ impl Tickets {
 }
 
 impl Agent {
-    /// Decides whether a QUIC handshake may start on a pair from [`Output::Hear`] before the pair is
-    /// verified. If so, returns an estimate of the round-trip time.
-    ///
-    /// This only applies while the peer has no path, and only to direct pairs across the internet
-    /// and to pairs through this node's allocation on a stream.
-    #[must_use]
-    pub fn head_start_rtt(&self, peer: &NodeId, pair: CandidatePair) -> Option<Duration> {
-        let allocations = self.relays.allocations();
-        let is_direct = pair.base == Base::Main && !allocations.is_relay(pair.remote);
-        let is_public = addr::is_public(pair.remote.ip()) && !self.network.reach()?.private_only;
-        if !(is_direct || allocations.is_stream(pair.base))
-            || !is_public
-            || self.peers.get(peer)?.path.is_open()
-        {
-            return None;
-        }
-
-        let rtt = self.membership.as_ref()?.round_trip.filter(|rtt| *rtt >= MIN_HEAD_START_RTT)?;
-        // A relayed path also includes the leg between the relay and the peer.
-        Some(if is_direct { rtt } else { rtt * 2 })
-    }
-
     /// Handles an introduction. If it is valid, hole punching starts. Otherwise, the error is
     /// reported to the corresponding connect requests.
     pub(super) fn on_introduction(&mut self, now: Instant, introduction: Introduction) {
@@ -404,11 +379,7 @@ impl Agent {
             PathOutput::Permit { allocation, remotes } => {
                 self.relays.for_allocation(allocation).permit(now, &mut self.env, allocation, &remotes);
             }
-            PathOutput::Bind(pair) => {
-                for relays in self.relays.all_mut() {
-                    relays.bind(now, &mut self.env, pair);
-                }
-            }
+            PathOutput::Bind(pair) => self.bind_channel(now, peer, pair),
             PathOutput::OpenSockets { first, count, ipv6 } => self.open_sockets(first, count, ipv6),
             PathOutput::Path(path) => self.env.push(Output::Path { peer, path }),
             PathOutput::AcceptFrom(pair) => self.env.push(Output::Hear { peer, pair }),

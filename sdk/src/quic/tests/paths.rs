@@ -3,7 +3,9 @@
 use meetpoint_agent::CandidatePair;
 
 use super::*;
+use crate::socket::mux::Evidence;
 use crate::socket::paths::Departure;
+use crate::socket::paths::Route;
 
 /// A stranger's address on the way: what `a` sends to the first address reaches `b` from the
 /// second, and the other way round. Long packets are cut, and so lost.
@@ -290,9 +292,9 @@ async fn a_head_start_only_sends_two_initial_packets() {
     let peer = NodeKey::from_secret(&[2; 32]).id();
     let unverified = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let remote = unverified.local_addr().unwrap();
-    assert!(a.mux.begin_head_start(Instant::now(), &peer, CandidatePair::main(remote)));
+    assert!(a.mux.begin_head_start(Instant::now(), &peer, Route::Direct(remote), Evidence::Check));
     assert!(
-        !a.mux.begin_head_start(Instant::now(), &peer, CandidatePair::main(remote)),
+        !a.mux.begin_head_start(Instant::now(), &peer, Route::Direct(remote), Evidence::Check),
         "the limit cannot be renewed"
     );
 
@@ -319,7 +321,8 @@ async fn a_lost_head_start_is_repeated_on_the_verified_path() {
     assert!(a.mux.begin_head_start(
         Instant::now(),
         &b.id,
-        CandidatePair::main(unverified.local_addr().unwrap())
+        Route::Direct(unverified.local_addr().unwrap()),
+        Evidence::Check
     ));
 
     let _early = a.quic.start_early(b.id, MAX_INITIAL_RTT, protocol).unwrap();
@@ -336,5 +339,56 @@ async fn a_lost_head_start_is_repeated_on_the_verified_path() {
     // QUIC's own retransmission completes the handshake once the path leads to the peer.
     introduce(&a, &b);
     let (peer, _connection) = timeout(TEST_TIMEOUT, b.acceptor.accept()).await.unwrap().unwrap();
+    assert_eq!(peer, a.id);
+}
+
+#[tokio::test]
+async fn a_head_start_on_the_wrong_candidate_moves_once_to_the_source_of_a_check() {
+    let a = Node::new(1);
+    let peer = NodeKey::from_secret(&[2; 32]).id();
+    let bind = || UdpSocket::bind("127.0.0.1:0");
+    let (guessed, heard, later) = tokio::try_join!(bind(), bind(), bind()).unwrap();
+    let route = |socket: &UdpSocket| Route::Direct(socket.local_addr().unwrap());
+    let mut buffer = [0; 2048];
+
+    assert!(a.mux.begin_head_start(Instant::now(), &peer, route(&guessed), Evidence::Candidate));
+    let _early = a.quic.start_early(peer, MAX_INITIAL_RTT, DEFAULT_PROTOCOL.as_bytes()).unwrap();
+    let len = guessed.recv(&mut buffer).await.unwrap();
+    let first = buffer[..len].to_vec();
+
+    a.mux.confirm_head_start(&peer, route(&heard));
+    let len = heard.recv(&mut buffer).await.unwrap();
+    assert_eq!(buffer[..len], first);
+
+    a.mux.confirm_head_start(&peer, route(&later));
+    a.mux.send_to(later.local_addr().unwrap(), b"end", None).unwrap();
+    assert_eq!(later.recv(&mut buffer).await.unwrap(), 3);
+}
+
+#[tokio::test]
+async fn an_early_response_does_not_complete_the_handshake_at_the_accepting_side() {
+    let a = Node::new(1);
+    let mut b = Node::new(2);
+    let route = Route::Direct(a.addr());
+    a.path(b.id, b.addr());
+    assert!(b.allowlist.admit(a.id));
+    b.mux.paths().accept_from(&a.id, CandidatePair::main(a.addr())).unwrap();
+    assert!(b.mux.begin_head_start(Instant::now(), &a.id, route, Evidence::Check));
+    b.mux.accept_one_initial(Instant::now(), &a.id, route);
+
+    let connecting = async {
+        let connection = a.quic.connect_by_default(&b.id, MAX_INITIAL_RTT).await.unwrap();
+        wait_until("the last flight has arrived", || b.mux.stats().unverified >= 3).await;
+        connection
+    };
+    let _connection = tokio::select! {
+        connection = connecting => connection,
+        _ = b.acceptor.accept() => panic!("the source is not verified"),
+    };
+
+    b.path(a.id, a.addr());
+    b.mux.end_head_start(&a.id);
+    b.mux.release_early_packets(Instant::now());
+    let (peer, _accepted) = timeout(TEST_TIMEOUT, b.acceptor.accept()).await.unwrap().unwrap();
     assert_eq!(peer, a.id);
 }

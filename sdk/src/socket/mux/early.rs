@@ -4,20 +4,22 @@
 //! The response verifies the source, but it has to go through the driver task first, so the QUIC
 //! packet overtakes it. If the packet were dropped, QUIC would take three round trips to retransmit
 //! it.
+//!
+//! During a [head start](super::head_start), one packet is passed on without waiting. A handshake
+//! needs a second one, so it still cannot complete before its source is verified.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_agent::{Channel, Socket};
-use meetpoint_proto::addr;
+use meetpoint_proto::{NodeId, addr};
 use meetpoint_stun::read_channel_data;
 use parking_lot::Mutex;
 use quinn::udp::RecvMeta;
 
 use super::Mux;
 use crate::socket::jumbo::BASE_PACKET_LEN;
-use crate::socket::paths::{Sources, SyntheticAddr};
+use crate::socket::paths::{Route, Sources, SyntheticAddr};
 
 /// A further packet displaces the oldest.
 const MAX_HELD: usize = 16;
@@ -30,65 +32,98 @@ pub(super) fn is_initial(datagram: &[u8]) -> bool {
     datagram.first().is_some_and(|first| first >> 4 == INITIAL) && datagram.len() <= BASE_PACKET_LEN.into()
 }
 
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Origin {
-    Direct(SocketAddr),
-    Relayed(Channel),
-}
-
-impl Origin {
-    fn sender(self, sources: &Sources<'_>) -> Option<SyntheticAddr> {
-        match self {
-            Self::Direct(source) => sources.peer_for_source(source),
-            Self::Relayed(channel) => sources.peer_for_channel(channel),
-        }
+/// Returns the verified peer whose packets arrive on `origin`.
+fn sender(sources: &Sources<'_>, origin: Route) -> Option<SyntheticAddr> {
+    match origin {
+        Route::Direct(source) => sources.peer_for_source(source),
+        Route::Relayed(channel) => sources.peer_for_channel(channel),
+        Route::Forwarded { .. } => None,
     }
 }
 
 #[derive(Debug)]
 struct Held {
-    origin: Origin,
+    origin: Route,
     since: Instant,
     packet: Box<[u8]>,
 }
 
+/// An origin whose next Initial packet is passed on immediately.
+#[derive(Debug)]
+struct Expected {
+    origin: Route,
+    since: Instant,
+    sender: SyntheticAddr,
+}
+
 #[derive(Debug, Default)]
-pub(super) struct EarlyPackets(Mutex<VecDeque<Held>>);
+pub(super) struct EarlyPackets(Mutex<State>);
 
-impl EarlyPackets {
-    /// Holds the packet if it is early. `sources` locks the table, so no verification passes unnoticed meanwhile.
-    pub(super) fn hold(&self, sources: &Sources<'_>, origin: Origin, packet: &[u8]) {
-        if is_initial(packet) && origin.sender(sources).is_none() {
-            let mut held = self.0.lock();
-            if held.len() >= MAX_HELD {
-                held.pop_front();
-            }
-            held.push_back(Held { origin, since: Instant::now(), packet: packet.into() });
-        }
-    }
-
-    /// Holds the first datagram of a buffer if it is early. The system does not append a long datagram to a shorter one.
-    pub(super) fn hold_first(&self, sources: &Sources<'_>, buffer: &[u8], meta: &RecvMeta) {
-        let datagram = buffer.get(..meta.stride.min(meta.len)).unwrap_or_default();
-        match read_channel_data(datagram) {
-            Some((number, packet)) => {
-                let channel = Channel { socket: Socket::Main, server: addr::unmap(meta.addr), number };
-                self.hold(sources, Origin::Relayed(channel), packet);
-            }
-            None => self.hold(sources, Origin::Direct(meta.addr), datagram),
-        }
-    }
+#[derive(Debug, Default)]
+struct State {
+    held: VecDeque<Held>,
+    /// Each entry belongs to a head start, which limits their number.
+    expected: Vec<Expected>,
 }
 
 impl Mux {
+    /// Holds the packet if it is early. `sources` locks the table, so no verification passes
+    /// unnoticed meanwhile.
+    pub(super) fn hold_early(&self, sources: &Sources<'_>, origin: Route, packet: &[u8]) {
+        if !is_initial(packet) || sender(sources, origin).is_some() {
+            return;
+        }
+
+        let now = Instant::now();
+        let State { held, expected } = &mut *self.early.0.lock();
+        if let Some(index) = expected.iter().position(|one| one.origin == origin && now < one.since + MAX_AGE)
+        {
+            return self.relayed.push(expected.swap_remove(index).sender, packet);
+        }
+
+        if held.len() >= MAX_HELD {
+            held.pop_front();
+        }
+        held.push_back(Held { origin, since: now, packet: packet.into() });
+    }
+
+    /// Holds the first datagram of a buffer if it is early. The system does not append a long
+    /// datagram to a shorter one.
+    pub(super) fn hold_first_early(&self, sources: &Sources<'_>, buffer: &[u8], meta: &RecvMeta) {
+        let datagram = buffer.get(..meta.stride.min(meta.len)).unwrap_or_default();
+        let source = addr::unmap(meta.addr);
+
+        match read_channel_data(datagram) {
+            Some((number, packet)) => {
+                let channel = Channel { socket: Socket::Main, server: source, number };
+                self.hold_early(sources, Route::Relayed(channel), packet);
+            }
+            None => self.hold_early(sources, Route::Direct(source), datagram),
+        }
+    }
+
+    /// Gives QUIC one Initial packet from `origin`, either now or when it arrives.
+    pub(crate) fn accept_one_initial(&self, now: Instant, peer: &NodeId, origin: Route) {
+        let sender = SyntheticAddr::of(peer);
+        let State { held, expected } = &mut *self.early.0.lock();
+        expected.retain(|one| now < one.since + MAX_AGE);
+
+        let index = held.iter().position(|one| one.origin == origin && now < one.since + MAX_AGE);
+        match index.and_then(|index| held.remove(index)) {
+            Some(one) => self.relayed.push(sender, &one.packet),
+            None => expected.push(Expected { origin, since: now, sender }),
+        }
+    }
+
     /// Gives QUIC the early packets whose source is verified now.
     pub(crate) fn release_early_packets(&self, now: Instant) {
         let sources = self.paths.sources();
-        let mut all = self.early.0.lock();
-        all.retain(|held| now < held.since + MAX_AGE);
-        all.retain(|held| {
-            let Some(sender) = held.origin.sender(&sources) else { return true };
-            self.relayed.push(sender, &held.packet);
+        let held = &mut self.early.0.lock().held;
+
+        held.retain(|one| now < one.since + MAX_AGE);
+        held.retain(|one| {
+            let Some(sender) = sender(&sources, one.origin) else { return true };
+            self.relayed.push(sender, &one.packet);
             false
         });
     }

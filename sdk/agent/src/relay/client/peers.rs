@@ -69,10 +69,10 @@ impl Client {
     }
 
     /// Requests a channel to a peer. [`ClientEvent::Bound`] is reported once the server confirms
-    /// it.
-    pub(crate) fn bind(&mut self, env: &mut Env, now: Instant, remote: SocketAddr) {
+    /// it. Returns the channel number, unless no request was sent.
+    pub(crate) fn bind(&mut self, env: &mut Env, now: Instant, remote: SocketAddr) -> Option<u16> {
         if !self.can_reach(remote) || (self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&remote)) {
-            return;
+            return None;
         }
 
         let peer = self
@@ -80,10 +80,10 @@ impl Client {
             .get_or_insert(remote, Peer { last_sent: now, has_pending_request: false, channel: None });
         peer.last_sent = now;
         if peer.channel.is_some() {
-            return;
+            return None;
         }
 
-        let Some(number) = self.take_past_number(remote).or_else(|| self.next_free_number()) else { return };
+        let number = self.take_past_number(remote).or_else(|| self.next_free_number())?;
         if let Some(peer) = self.peers.get_mut(&remote) {
             peer.channel = Some(Channel { number, is_bound: false });
             peer.has_pending_request = true;
@@ -91,6 +91,7 @@ impl Client {
         self.numbers.insert(number, remote);
 
         self.start_request(env, now, TurnRequest::Bind { number, peer: remote }, 0);
+        Some(number)
     }
 
     /// Returns the number of the channel to this peer, if one is bound.

@@ -1,0 +1,56 @@
+//! Lets QUIC handshakes begin before their path is verified, where the agent allows it.
+
+use std::time::Instant;
+
+use meetpoint_agent::CandidatePair;
+use meetpoint_proto::NodeId;
+use meetpoint_proto::name::means_node;
+
+use super::Driver;
+use crate::api::command::HeadStart;
+use crate::socket::mux::Evidence;
+use crate::socket::paths::Route;
+
+impl Driver {
+    /// Starts a handshake, or prepares to respond to one, after the peer's check has arrived on `pair`.
+    pub(super) fn head_start_after_check(&mut self, peer: NodeId, pair: CandidatePair) {
+        let Some(route) = self.parts.mux.paths().route_for(pair) else { return };
+
+        if self.parts.agent.head_start_rtt(&peer, pair).is_some() {
+            self.parts.mux.confirm_head_start(&peer, route);
+            self.give_head_start(peer, pair, route, Evidence::Check);
+        }
+
+        let now = Instant::now();
+        if self.parts.agent.may_respond_early(&peer, pair)
+            && !self.parts.is_relay_only
+            && self.parts.mux.begin_head_start(now, &peer, route, Evidence::Check)
+        {
+            self.parts.mux.accept_one_initial(now, &peer, route);
+        }
+    }
+
+    /// Lets one waiting `connect` call start its handshake on `route`, which belongs to `pair`.
+    pub(super) fn give_head_start(
+        &mut self,
+        peer: NodeId,
+        pair: CandidatePair,
+        route: Route,
+        evidence: Evidence,
+    ) {
+        let agent = &self.parts.agent;
+        let Some((rtt, name)) = agent.head_start_rtt(&peer, pair).zip(agent.peer_name(&peer)) else { return };
+        let waiting = self.head_starts.iter().position(|(name_or_id, caller)| {
+            !caller.is_closed() && means_node(name_or_id, &peer, name.as_str())
+        });
+
+        if let Some(index) = waiting
+            && !self.parts.is_relay_only
+            && self.parts.mux.begin_head_start(Instant::now(), &peer, route, evidence)
+        {
+            let (_, caller) = self.head_starts.remove(index);
+            // The call may have been cancelled just now.
+            let _ = caller.send(HeadStart { peer, permit: agent.peer_permit(&peer), rtt });
+        }
+    }
+}
