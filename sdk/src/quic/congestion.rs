@@ -228,7 +228,7 @@ impl Controller for PathController {
 
         self.min_window = 0;
         // Without lost bytes, the event is an explicit congestion notification.
-        let is_random = lost_bytes > 0 && self.classifier.on_loss(lost_bytes, self.cubic.window());
+        let is_random = lost_bytes > 0 && self.classifier.on_loss(now, sent, lost_bytes, self.cubic.window());
         if is_random && !is_persistent {
             return;
         }

@@ -72,6 +72,14 @@ fn random_loss_does_not_slow_a_download() {
 }
 
 #[test]
+fn heavy_random_loss_is_recognized_after_a_few_reductions() {
+    for lost_permille in [20, 30, 50] {
+        check_throughput(Line { lost_permille, ..DSL }, 12.0);
+    }
+    check_throughput(Line { lost_permille: 30, is_policed: true, ..DSL }, 11.0);
+}
+
+#[test]
 fn random_loss_is_recognized_despite_jitter_and_reordering() {
     check_throughput(Line { jitter: Duration::from_millis(10), ..LOSSY }, 12.0);
     check_throughput(Line { late_permille: 10, ..LOSSY }, 13.0);
