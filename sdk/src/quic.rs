@@ -61,6 +61,7 @@ pub(crate) use acceptor::Acceptor;
 pub(crate) use budget::ReceiveLimits;
 use budget::{Budget, INITIAL_WINDOW};
 pub(crate) use congestion::close;
+use datagrams::Backlog;
 pub use error::ConnectError;
 use error::{BUSY, CLOSE_BUSY, CLOSE_DONE};
 pub(crate) use error::{CLOSE_LOST, DENIED, NOT_PERMITTED, is_turned_away};
@@ -130,6 +131,8 @@ const CLOSE_REPEAT_DELAY: Duration = Duration::from_millis(10);
 
 /// Handshakes of accepted connections in progress; each is a few kilobytes.
 const MAX_HANDSHAKES: usize = 64;
+/// The packets that are kept for a handshake while it waits for its turn.
+const MAX_WAITING_HANDSHAKE_BYTES: u64 = 64 << 10;
 
 /// Streams of each kind that a peer may have open.
 const MAX_STREAMS: u32 = 256;
@@ -311,6 +314,7 @@ impl Quic {
         &self,
         peer: NodeId,
         connection: Arc<Connection>,
+        datagrams: Arc<Backlog>,
         stream_use: StreamUse,
     ) -> Result<impl Future<Output = Infallible> + Send + use<>, ConnectError> {
         let Some(reservation) = self.budget.admit(peer) else {
@@ -320,7 +324,7 @@ impl Quic {
             return Err(ConnectError::OverBudget);
         };
 
-        Ok(window::tune(connection, reservation, stream_use))
+        Ok(window::tune(connection, datagrams, reservation, stream_use))
     }
 
     pub(crate) fn paths(&self) -> &Arc<PathTable> {
@@ -401,7 +405,8 @@ impl ServerSettings {
             .transport_config(Arc::new(transport))
             .validation_token_config(tokens)
             .migration(false)
-            .max_incoming(MAX_HANDSHAKES);
+            .max_incoming(MAX_HANDSHAKES)
+            .incoming_buffer_size(MAX_WAITING_HANDSHAKE_BYTES);
         Ok(config)
     }
 }

@@ -465,7 +465,8 @@ impl Dialer {
 
         let is_dialed = protocol.starts_with(STREAM_PREFIX);
         let stream_use = if is_dialed { StreamUse::Single } else { StreamUse::Shared };
-        let tuning = self.quic.reserve_window(peer, Arc::clone(&state.quic), stream_use)?;
+        let datagrams = Arc::clone(&state.incoming.backlog);
+        let tuning = self.quic.reserve_window(peer, Arc::clone(&state.quic), datagrams, stream_use)?;
         let lost = self.quic.lost(peer, Arc::clone(&state.quic));
         let lost = Box::pin(async move {
             tokio::select! {

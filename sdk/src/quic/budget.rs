@@ -1,4 +1,4 @@
-//! Limits the stream data that peers can make a node hold in memory.
+//! Limits the stream data and datagrams that peers can make a node hold in memory.
 //!
 //! QUIC cannot take back flow control credit, so every byte of a connection's receive window is
 //! reserved here before it is offered to the peer. The reservation lasts as long as the connection.
@@ -17,6 +17,8 @@ use parking_lot::Mutex;
 /// The receive window of a new connection. After a few doublings, it is a quarter larger than the
 /// window of a stream, which leaves room for quinn's practice of granting credit in eighths.
 pub(super) const INITIAL_WINDOW: u64 = 40 << 10;
+/// The space for unread datagrams that every connection has without reserving it.
+const INITIAL_DATAGRAM_SPACE: u64 = 8 << 10;
 /// The window that a connection can get even if others have used up the memory for large windows.
 const BASIC_WINDOW: u64 = 640 << 10;
 
@@ -78,19 +80,37 @@ impl Budget {
         usage.total += INITIAL_WINDOW;
         let held = PeerUsage { bytes: held.bytes + INITIAL_WINDOW, connections: held.connections + 1 };
         usage.peers.insert(peer, held);
-        Some(Reservation { budget: Arc::clone(self), peer, window: INITIAL_WINDOW })
+        Some(Reservation {
+            budget: Arc::clone(self),
+            peer,
+            window: INITIAL_WINDOW,
+            datagram_space: INITIAL_DATAGRAM_SPACE,
+        })
+    }
+
+    /// Reserves the memory for doubling a buffer of `size` bytes, or as much of it as possible.
+    fn extend(&self, peer: NodeId, size: u64, priority: Priority) -> u64 {
+        let Usage { total, peers } = &mut *self.usage.lock();
+        let held = peers.entry(peer).or_default();
+
+        let available = self.limits.total - *total + held.bytes;
+        let growth = size.min(self.share(available, size, priority).saturating_sub(held.bytes));
+
+        *total += growth;
+        held.bytes += growth;
+        growth
     }
 
     /// Returns how large a peer's windows may grow, given the memory that other peers do not use.
     fn share(&self, available: u64, window: u64, priority: Priority) -> u64 {
         let eighth = self.limits.total / 8;
-        // An eighth of the peer's own limit is kept for its new connections.
-        let limit = self.limits.per_peer / 8 * 7;
-        let large = (available.saturating_sub(3 * eighth) / 2).min(limit);
+        let large = (available.saturating_sub(3 * eighth) / 2).min(self.limits.per_peer / 8 * 7);
+        // The rest of the peer's own limit is divided between small windows and new connections.
+        let small = (available.saturating_sub(eighth) / 2).min(self.limits.per_peer / 16 * 15);
 
         match priority {
             Priority::Low => large / 2,
-            Priority::High if window < BASIC_WINDOW => (available.saturating_sub(eighth) / 2).min(limit),
+            Priority::High if window < BASIC_WINDOW => small,
             Priority::High => large,
         }
     }
@@ -105,42 +125,49 @@ pub(super) enum Priority {
     High,
 }
 
-/// The receive window of one connection. Dropping it returns the memory to the budget.
+/// The receive buffers of one connection. Dropping it returns the memory to the budget.
 #[derive(Debug)]
 pub(super) struct Reservation {
     budget: Arc<Budget>,
     peer: NodeId,
     window: u64,
+    datagram_space: u64,
 }
 
 impl Reservation {
+    pub(super) const fn peer(&self) -> NodeId {
+        self.peer
+    }
+
     pub(super) const fn window(&self) -> u64 {
         self.window
     }
 
     /// Doubles the window, as far as the budget allows. Returns whether it has grown.
     pub(super) fn grow(&mut self, priority: Priority) -> bool {
-        let Usage { total, peers } = &mut *self.budget.usage.lock();
-        let held = peers.entry(self.peer).or_default();
-
-        let available = self.budget.limits.total - *total + held.bytes;
-        let share = self.budget.share(available, self.window, priority);
-        let growth = self.window.min(share.saturating_sub(held.bytes));
-
-        *total += growth;
-        held.bytes += growth;
+        let growth = self.budget.extend(self.peer, self.window, priority);
         self.window += growth;
         growth > 0
+    }
+
+    /// Tries to reserve space for `bytes` of unread datagrams. Returns whether there is enough.
+    pub(super) fn fit_datagrams(&mut self, bytes: u64) -> bool {
+        if bytes > self.datagram_space {
+            self.datagram_space += self.budget.extend(self.peer, self.datagram_space, Priority::High);
+        }
+
+        bytes <= self.datagram_space
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
+        let reserved = self.window + self.datagram_space - INITIAL_DATAGRAM_SPACE;
         let Usage { total, peers } = &mut *self.budget.usage.lock();
-        *total -= self.window;
+        *total -= reserved;
 
         let held = peers.entry(self.peer).or_default();
-        held.bytes -= self.window;
+        held.bytes -= reserved;
         held.connections -= 1;
         if held.connections == 0 {
             peers.remove(&self.peer);
@@ -190,6 +217,30 @@ mod tests {
         let budget = Arc::<Budget>::default();
 
         assert!(exhaust(&budget, peer(1)).len() > 400);
+    }
+
+    #[test]
+    fn a_peer_with_the_largest_window_gets_a_basic_one_for_its_next_connection() {
+        let budget = Arc::<Budget>::default();
+        let _first = largest_window(&budget, peer(1));
+
+        assert_eq!(largest_window(&budget, peer(1)).window(), BASIC_WINDOW);
+    }
+
+    #[test]
+    fn unread_datagrams_count_toward_the_share_of_their_sender() {
+        let budget = Arc::<Budget>::default();
+
+        let mut held: Vec<_> = (0..1_000).map(|_| budget.admit(peer(1)).unwrap()).collect();
+        for reservation in &mut held {
+            (1..=1_024).for_each(|kib| _ = reservation.fit_datagrams(kib << 10));
+        }
+
+        assert_eq!(held[0].datagram_space, MIB);
+        assert_eq!(held[999].datagram_space, INITIAL_DATAGRAM_SPACE);
+        assert!(budget.usage.lock().total <= 128 * MIB);
+        drop(held);
+        assert_eq!(budget.usage.lock().total, 0);
     }
 
     #[test]

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quinn::ConnectionError;
 
+pub(crate) use backlog::Backlog;
 #[cfg(not(feature = "webrtc"))]
 use mark::{APPLICATION, read};
 
@@ -23,6 +24,7 @@ pub use flows::OpenError;
 #[cfg(feature = "webrtc")]
 pub(crate) use flows::{Flows, Queue};
 
+mod backlog;
 #[cfg(feature = "webrtc")]
 mod flows;
 pub(crate) mod mark;
@@ -38,7 +40,7 @@ pub(super) fn nudge(connection: &quinn::Connection) -> bool {
 /// Reads a connection's datagrams for their owners.
 #[derive(Debug)]
 pub(crate) struct Datagrams {
-    quic: Arc<quinn::Connection>,
+    pub(crate) backlog: Arc<Backlog>,
     #[cfg(feature = "webrtc")]
     flows: Flows,
 }
@@ -48,7 +50,7 @@ impl Datagrams {
         Self {
             #[cfg(feature = "webrtc")]
             flows: Flows::default(),
-            quic,
+            backlog: Arc::new(Backlog::new(quic)),
         }
     }
 
@@ -59,7 +61,7 @@ impl Datagrams {
     #[cfg(not(feature = "webrtc"))]
     pub(crate) async fn read(&self) -> Result<Bytes, ConnectionError> {
         loop {
-            if let (APPLICATION, message) = read(self.quic.read_datagram().await?) {
+            if let (APPLICATION, message) = read(self.backlog.read().await?) {
                 return Ok(message);
             }
         }
@@ -71,11 +73,11 @@ impl Datagrams {
     /// If the connection has ended.
     #[cfg(feature = "webrtc")]
     pub(crate) async fn read(&self) -> Result<Bytes, ConnectionError> {
-        let Ok(queue) = self.flows.plain(&self.quic) else {
+        let Ok(queue) = self.flows.plain(&self.backlog) else {
             // There is no runtime, so the connection has ended too.
             return Err(ConnectionError::LocallyClosed);
         };
-        let ended = || self.quic.close_reason().unwrap_or(ConnectionError::LocallyClosed);
+        let ended = || self.backlog.quic.close_reason().unwrap_or(ConnectionError::LocallyClosed);
         queue.next().await.ok_or_else(ended)
     }
 
@@ -85,7 +87,7 @@ impl Datagrams {
     /// [`OpenError`]
     #[cfg(feature = "webrtc")]
     pub(crate) fn open(&self, number: u8) -> Result<Arc<Queue>, OpenError> {
-        self.flows.open(&self.quic, number)
+        self.flows.open(&self.backlog, number)
     }
 
     /// Ends a flow at this side. Its packets are dropped from then on, and its reader is told.

@@ -42,7 +42,9 @@ impl Quic {
         connection: &Connection,
         stream_use: StreamUse,
     ) -> AbortOnDropHandle<Infallible> {
-        let tuning = self.reserve_window(peer, Arc::new(connection.clone()), stream_use).unwrap();
+        let connection = Arc::new(connection.clone());
+        let datagrams = Arc::new(Backlog::new(Arc::clone(&connection)));
+        let tuning = self.reserve_window(peer, connection, datagrams, stream_use).unwrap();
         AbortOnDropHandle::new(tokio::spawn(tuning))
     }
 

@@ -22,12 +22,15 @@ use tokio::time::{sleep, timeout};
 
 use super::budget::{INITIAL_WINDOW, Priority, Reservation};
 use super::congestion::Signals;
+use super::datagrams::Backlog;
 
 /// The window of a busy connection is reviewed four times per round trip, within these bounds.
 const MIN_REVIEW_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_REVIEW_INTERVAL: Duration = Duration::from_millis(25);
 /// How often a connection whose window could not grow checks whether memory has become free.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// How long all streams of a connection must be blocked before a warning is logged.
+const STALL_WARNING_DELAY: Duration = Duration::from_secs(10);
 /// The shortest period over which the arrival rate is measured, to allow for scheduling delays.
 const MIN_PERIOD: Duration = Duration::from_millis(10);
 
@@ -44,13 +47,16 @@ pub(crate) enum StreamUse {
     Shared,
 }
 
-/// Returns a future that grows the window of `connection` for as long as it is polled.
+/// Returns a future that grows the window of `connection` for as long as it is polled. It also keeps
+/// the connection's unread `datagrams` within the budget.
 pub(super) fn tune(
     connection: Arc<Connection>,
+    datagrams: Arc<Backlog>,
     reservation: Reservation,
     stream_use: StreamUse,
 ) -> impl Future<Output = Infallible> + Send {
     let signals = Signals::of(&connection);
+    let peer = reservation.peer();
     let reservation = Arc::new(Mutex::new(reservation));
     // Received data stays readable after the connection has closed, until its last stream is dropped.
     signals.keep_alive(Arc::clone(&reservation));
@@ -58,6 +64,8 @@ pub(super) fn tune(
     async move {
         let mut demand = Demand::new(Instant::now(), stream_use);
         loop {
+            datagrams.collect(|bytes| reservation.lock().fit_datagrams(bytes));
+
             let rtt = connection.rtt();
             let window = reservation.lock().window();
             let need = demand.review(Instant::now(), Counters::of(&connection), window, rtt);
@@ -67,6 +75,15 @@ pub(super) fn tune(
                 let window = VarInt::from_u64(reservation.lock().window()).unwrap_or(VarInt::MAX);
                 demand.on_growth(Instant::now(), Counters::of(&connection));
                 connection.set_receive_window(window);
+            } else if demand.take_stall(Instant::now()) {
+                tracing::warn!(
+                    %peer,
+                    unread_kib = window >> 10,
+                    "all streams of a connection are blocked, because unread data has used up the \
+                     peer's share of the receive budget; read or close the paused streams, or raise \
+                     the budget (`receive_budget` and `receive_budget_per_peer` in the SDK, or \
+                     --receive-budget for `meetpoint up`)"
+                );
             }
 
             // The node acknowledges each of the peer's reports, so an idle connection needs no timer.
@@ -108,12 +125,25 @@ struct Demand {
     at_growth: Counters,
     period_start: Instant,
     at_period_start: Counters,
+    /// The counters at the last window update.
+    at_update: Counters,
+    /// When the peer reported that it is blocked, if there has been no window update since.
+    blocked_since: Option<Instant>,
+    has_stalled: bool,
 }
 
 impl Demand {
     fn new(now: Instant, stream_use: StreamUse) -> Self {
         let zero = Counters::default();
-        Self { stream_use, at_growth: zero, period_start: now, at_period_start: zero }
+        Self {
+            stream_use,
+            at_growth: zero,
+            period_start: now,
+            at_period_start: zero,
+            at_update: zero,
+            blocked_since: None,
+            has_stalled: false,
+        }
     }
 
     fn review(&mut self, now: Instant, counters: Counters, window: u64, rtt: Duration) -> Option<Priority> {
@@ -124,6 +154,13 @@ impl Demand {
         if now >= self.period_start + MIN_PERIOD.max(2 * rtt) {
             self.period_start = now;
             self.at_period_start = counters;
+        }
+
+        if counters.window_updates > self.at_update.window_updates {
+            self.at_update = counters;
+            self.blocked_since = None;
+        } else if counters.blocked_reports > self.at_update.blocked_reports {
+            self.blocked_since.get_or_insert(now);
         }
 
         if !is_blocked {
@@ -139,6 +176,16 @@ impl Demand {
         self.at_growth = Counters { window_updates: counters.window_updates + 1, ..counters };
         self.period_start = now;
         self.at_period_start = self.at_growth;
+        self.at_update = self.at_growth;
+        self.blocked_since = None;
+    }
+
+    /// Returns `true`, only once, when the streams that share the connection have long been blocked.
+    fn take_stall(&mut self, now: Instant) -> bool {
+        let is_stalled = self.stream_use == StreamUse::Shared
+            && self.blocked_since.is_some_and(|since| now >= since + STALL_WARNING_DELAY);
+
+        is_stalled && !std::mem::replace(&mut self.has_stalled, true)
     }
 }
 
@@ -181,5 +228,22 @@ mod tests {
 
         assert!(grows(StreamUse::Shared, paused));
         assert!(!grows(StreamUse::Shared, Counters { blocked_reports: 0, received_bytes: WINDOW, ..paused }));
+    }
+
+    #[test]
+    fn a_stall_is_reported_once_and_only_if_nothing_was_read_since() {
+        for (window_updates, expected) in [(0, true), (1, false)] {
+            let start = Instant::now();
+            let later = start + STALL_WARNING_DELAY;
+            let mut demand = Demand::new(start, StreamUse::Shared);
+            let blocked = Counters { blocked_reports: 1, ..Counters::default() };
+
+            demand.review(start, blocked, WINDOW, RTT);
+            assert!(!demand.take_stall(start));
+            demand.review(later, Counters { window_updates, ..blocked }, WINDOW, RTT);
+
+            assert_eq!(demand.take_stall(later), expected);
+            assert!(!demand.take_stall(later));
+        }
     }
 }

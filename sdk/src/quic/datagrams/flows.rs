@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
+use super::Backlog;
 use super::mark::{APPLICATION, read};
 use super::packets::Assembler;
 use crate::tasks::catch_panic;
@@ -56,16 +57,16 @@ struct Flow {
 
 impl Flows {
     /// The application's messages.
-    pub(super) fn plain(&self, quic: &Arc<quinn::Connection>) -> Result<Arc<Queue>, OpenError> {
-        self.read(quic)?;
+    pub(super) fn plain(&self, backlog: &Arc<Backlog>) -> Result<Arc<Queue>, OpenError> {
+        self.read(backlog)?;
         Ok(Arc::clone(&self.queues.plain))
     }
 
-    pub(super) fn open(&self, quic: &Arc<quinn::Connection>, number: u8) -> Result<Arc<Queue>, OpenError> {
-        if quic.max_datagram_size().is_none() {
+    pub(super) fn open(&self, backlog: &Arc<Backlog>, number: u8) -> Result<Arc<Queue>, OpenError> {
+        if backlog.quic.max_datagram_size().is_none() {
             return Err(OpenError::NoDatagrams);
         }
-        self.read(quic)?;
+        self.read(backlog)?;
         let mut flows = self.queues.flows.lock();
         if flows.contains_key(&number) {
             return Err(OpenError::Taken);
@@ -74,7 +75,7 @@ impl Flows {
         flows.insert(number, Flow { assembler: Assembler::default(), queue: Arc::clone(&queue) });
         drop(flows);
         // The task may have seen the connection's end just before.
-        if quic.close_reason().is_some() {
+        if backlog.quic.close_reason().is_some() {
             queue.close();
         }
         Ok(queue)
@@ -87,10 +88,10 @@ impl Flows {
     }
 
     /// Starts the task that reads the datagrams.
-    fn read(&self, quic: &Arc<quinn::Connection>) -> Result<(), OpenError> {
+    fn read(&self, backlog: &Arc<Backlog>) -> Result<(), OpenError> {
         let runtime = Handle::try_current().map_err(|_| OpenError::NoRuntime)?;
         self.task
-            .get_or_init(|| runtime.spawn(run(Arc::clone(quic), Arc::clone(&self.queues))).abort_handle());
+            .get_or_init(|| runtime.spawn(run(Arc::clone(backlog), Arc::clone(&self.queues))).abort_handle());
         Ok(())
     }
 }
@@ -104,8 +105,8 @@ impl Drop for Flows {
     }
 }
 
-async fn dispatch(quic: &quinn::Connection, queues: &Queues) {
-    while let Ok(datagram) = quic.read_datagram().await {
+async fn dispatch(backlog: &Backlog, queues: &Queues) {
+    while let Ok(datagram) = backlog.read().await {
         let (number, bytes) = read(datagram);
         if number == APPLICATION {
             queues.plain.push(bytes);
@@ -119,9 +120,9 @@ async fn dispatch(quic: &quinn::Connection, queues: &Queues) {
 }
 
 /// Sorts datagrams into the queues, and closes these when the connection ends.
-async fn run(quic: Arc<quinn::Connection>, queues: Arc<Queues>) {
+async fn run(backlog: Arc<Backlog>, queues: Arc<Queues>) {
     // Readers must see the end after a panic too.
-    let _ = catch_panic("datagram reader", dispatch(&quic, &queues)).await;
+    let _ = catch_panic("datagram reader", dispatch(&backlog, &queues)).await;
     queues.plain.close();
     for flow in queues.flows.lock().values() {
         flow.queue.close();

@@ -93,3 +93,23 @@ async fn a_closed_connection_counts_until_its_data_is_dropped() {
     drop(unread);
     wait_until("the window is returned", || b.quic.budget.admit(a.id).is_some()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_backlog_keeps_the_newest_datagrams_in_order() {
+    let a = Node::new(1);
+    let mut b = Node::new(2);
+    introduce(&a, &b);
+    let (ab, ba) = connect(&a, &mut b).await;
+    let backlog = Backlog::new(Arc::new(ba.clone()));
+
+    for number in 0..10 {
+        ab.send_datagram(vec![number; 900].into()).unwrap();
+    }
+    wait_until("all datagrams have arrived", || ba.stats().frame_rx.datagram == 10).await;
+    backlog.collect(|bytes| bytes <= 3_000);
+    ab.send_datagram(vec![10].into()).unwrap();
+
+    for number in 7..=10 {
+        assert_eq!(timeout(TEST_TIMEOUT, backlog.read()).await.unwrap().unwrap()[0], number);
+    }
+}
