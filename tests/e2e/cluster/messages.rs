@@ -259,6 +259,32 @@ async fn streams_rules_and_typed_requests() {
     assert!(counters.sent[Priority::Normal as usize] >= 3 && counters.failed == 0, "{counters:?}");
 }
 
+/// Together, the waiting streams are larger than the receive budget of one peer.
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_streams_do_not_block_the_one_that_is_being_read() {
+    const STREAMS: usize = 80;
+    const LEN: u64 = 5 << 19;
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::on_loopback(&data.path().join("data"), &[]);
+    let [ada, bea] = members(&server, ["ada", "bea"]).await;
+    let mut streams = bea.receive_streams("backup").expect("the name is free");
+
+    let sending =
+        (0..STREAMS).map(|_| ada.send_stream("bea", "backup", tokio::io::repeat(7).take(LEN), drop));
+    let receiving = async {
+        for _ in 0..STREAMS {
+            let mut stream = streams.next().await.expect("a stream");
+            let mut sink = tokio::io::sink();
+            let copied = timeout(STEP_TIMEOUT, tokio::io::copy(&mut stream, &mut sink)).await;
+            assert_eq!(copied.expect("it is not blocked").expect("all of it"), LEN);
+            stream.done().await;
+        }
+    };
+
+    let (sent, ()) = tokio::join!(futures_util::future::try_join_all(sending), receiving);
+    assert_eq!(sent.expect("all of them"), [LEN; STREAMS]);
+}
+
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_at_different_loopback_addresses_reach_each_other() {

@@ -174,6 +174,8 @@ impl Cluster {
     /// Streams the content of a reader, of any length, and waits until the other program has all of it. `progress` is called with
     /// the number of bytes sent so far. Returns the total.
     ///
+    /// No data is sent until the other program starts to read the stream.
+    ///
     /// # Errors
     /// [`TransferError`]. The other program sees an error too.
     pub async fn send_stream(

@@ -159,11 +159,17 @@ pub(super) async fn write<T: Serialize + ?Sized>(
     stream: &mut SendStream,
     value: &T,
 ) -> Result<(), FrameError> {
+    let frame = encode(value)?;
+    Ok(stream.write_all(&frame).await?)
+}
+
+/// Encodes one structure as a frame.
+pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, FrameError> {
     let body = postcard::to_allocvec(value)?;
     let mut frame = BytesMut::with_capacity(4 + body.len());
     frame.put_u32_le(body.len() as u32);
     frame.put_slice(&body);
-    Ok(stream.write_all(&frame).await?)
+    Ok(frame.freeze())
 }
 
 /// The bytes in front of a message's payload, without length and number. The trace follows the structure.

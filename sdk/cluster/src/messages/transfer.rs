@@ -2,18 +2,23 @@
 //!
 //! Each has a QUIC stream of its own on the connection for low priority. The receiver's program reads at its own pace, and its sender is
 //! slowed down to that.
+//!
+//! The sender only starts when the program first reads the stream. Otherwise, waiting streams could
+//! use up the connection's receive window, and block the stream that the program is reading.
 
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
+use bytes::{Buf as _, Bytes, BytesMut};
 use futures_util::Stream;
 use meetpoint::{NodeId, RecvStream, SendStream};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
 use super::connections::Shared;
-use super::frame::{FrameError, Hello, Notice, REVISION, Reader, TRANSFER, write};
+use super::frame::{FrameError, Hello, Notice, REVISION, Reader, TRANSFER, encode, write};
 use super::message::{NotSent, Priority, Refusal, SendError};
 use super::names::{NameInUse, Names, Queue};
 use super::{Messenger, check};
@@ -49,6 +54,8 @@ pub struct IncomingStream {
     pub name: String,
     send: SendStream,
     recv: RecvStream,
+    /// The unsent part of the notice that lets the sender start.
+    start_notice: Bytes,
     /// The connection stays as long as this.
     shared: Arc<Shared>,
 }
@@ -57,9 +64,21 @@ impl IncomingStream {
     /// Tells the sender that the program has all of it. If the stream is dropped instead, the sender gets an error.
     pub async fn done(mut self) {
         // If the sender is gone there is nobody to tell.
-        if write(&mut self.send, &Notice::Taken(Vec::new())).await.is_ok() {
+        if poll_fn(|cx| self.poll_start(cx)).await.is_ok()
+            && write(&mut self.send, &Notice::Taken(Vec::new())).await.is_ok()
+        {
             let _ = self.send.finish();
         }
+    }
+
+    /// Lets the sender start, unless that has already been done.
+    fn poll_start(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        while !self.start_notice.is_empty() {
+            let len = ready!(Pin::new(&mut self.send).poll_write(cx, &self.start_notice))?;
+            self.start_notice.advance(len);
+        }
+
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -74,6 +93,8 @@ impl AsyncRead for IncomingStream {
                           cluster:messages permission";
             return Poll::Ready(Err(std::io::Error::new(std::io::ErrorKind::PermissionDenied, reason)));
         }
+
+        ready!(self.poll_start(cx))?;
         AsyncRead::poll_read(Pin::new(&mut self.recv), cx, buffer)
     }
 }
@@ -112,11 +133,11 @@ pub(super) async fn receive(
         return write(&mut send, &Notice::Refused { number: 0, refusal: Refusal::NoReceiver }).await;
     }
     // The sender sends data only after this notice, so the frame reader has buffered none of it.
-    write(&mut send, &Notice::Taken(Vec::new())).await?;
+    let start_notice = encode(&Notice::Taken(Vec::new()))?;
     let connection = &shared.connection;
     let (from, from_name) = (connection.peer(), connection.peer_name().to_owned());
     let recv = reader.into_stream();
-    let stream = IncomingStream { from, from_name, name: name.clone(), send, recv, shared };
+    let stream = IncomingStream { from, from_name, name: name.clone(), send, recv, start_notice, shared };
     streams.put(&name, stream).await;
     Ok(())
 }
@@ -156,11 +177,11 @@ impl Messenger {
         mut reader: impl AsyncRead + Unpin,
         mut progress: impl FnMut(u64),
     ) -> Result<u64, TransferError> {
-        check(name, &bytes::Bytes::new()).map_err(SendError::from)?;
+        check(name, &Bytes::new()).map_err(SendError::from)?;
         let to = self.find(to).map_err(SendError::from)?;
         let _drain_guard = self.drain_guard();
         let (_shared, mut send, mut answers) = self.open_transfer(to, name).await?;
-        let (mut buffer, mut sent) = (bytes::BytesMut::with_capacity(CHUNK_LEN), 0);
+        let (mut buffer, mut sent) = (BytesMut::with_capacity(CHUNK_LEN), 0);
         loop {
             buffer.reserve(CHUNK_LEN);
             match reader.read_buf(&mut buffer).await {
