@@ -152,6 +152,18 @@ pub(crate) struct UpArgs {
     /// free port.
     #[arg(long, env = "MEETPOINT_NODE_PORT", help_heading = heading::NETWORK)]
     pub(crate) port: Option<u16>,
+    /// Maximum amount of received data to hold for services that are not reading it, in MiB.
+    ///
+    /// Defaults to 512. One peer can use up to a quarter of it. Lower this on a machine with
+    /// little memory.
+    #[arg(
+        long,
+        env = "MEETPOINT_RECEIVE_BUDGET",
+        value_name = "MIB",
+        value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = heading::NETWORK
+    )]
+    pub(crate) receive_budget: Option<u32>,
     /// Keep retrying instead of exiting if the cluster rejects this machine.
     ///
     /// The first retry happens after one minute, and the interval then increases up to one hour.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use meetpoint_io::local;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::tcp;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::stream::{MAX_WRITE_LEN, Receiving, Sending, Stream};
@@ -19,6 +19,10 @@ use super::wire;
 
 /// The buffer of a direction that carries little.
 const MIN_BUFFER_LEN: usize = 16 << 10;
+/// The largest buffer that every direction can get.
+const MEDIUM_BUFFER_LEN: usize = 64 << 10;
+/// Only a few directions get a larger buffer, because a paused transfer keeps its buffer.
+static LARGE_BUFFERS: Semaphore = Semaphore::const_new(32);
 /// The silence after which a grown buffer is given back.
 const BUFFER_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -168,6 +172,8 @@ async fn pass_on(
     to: &mut (impl AsyncWrite + Unpin),
 ) -> Result<(), Broken> {
     let mut buffer = vec![0; MIN_BUFFER_LEN];
+    let mut large = None;
+
     loop {
         let len = read_or_shrink(from, &mut buffer).await.map_err(Broken::Source)?;
         if len == 0 {
@@ -175,8 +181,15 @@ async fn pass_on(
         }
         to.write_all(&buffer[..len]).await.map_err(Broken::Target)?;
         to.flush().await.map_err(Broken::Target)?;
+
+        if buffer.len() < MEDIUM_BUFFER_LEN {
+            large = None;
+        } else if large.is_none() && len == buffer.len() {
+            large = LARGE_BUFFERS.try_acquire().ok();
+        }
         if len == buffer.len() {
-            buffer.resize(MAX_WRITE_LEN.min(2 * len), 0);
+            let limit = if large.is_some() { MAX_WRITE_LEN } else { MEDIUM_BUFFER_LEN };
+            buffer.resize(limit.min(2 * len), 0);
         }
     }
 }

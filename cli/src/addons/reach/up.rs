@@ -84,6 +84,28 @@ fn next_wait(last: Option<Duration>, stayed: Duration) -> Duration {
     last.filter(|_| stayed < LONGEST_RETRY).map_or(FIRST_RETRY, |last| (last * 2).min(LONGEST_RETRY))
 }
 
+/// Returns the node's settings, except for its key.
+fn builder(args: &UpArgs) -> Result<Builder, Failure> {
+    let mut builder = join::builder(&args.join)?
+        .name(args.name())
+        .renamable(true)
+        .path_loss_timeout(SESSION_TIMEOUT)
+        .port_mapping(!args.no_port_mapping)
+        .relay_only(args.relay_only)
+        .wait_for_portal(true);
+    builder = args.tags.iter().fold(builder, Builder::capability);
+
+    if let Some(port) = args.port {
+        builder = builder.port(port);
+    }
+    if let Some(mib) = args.receive_budget {
+        let bytes = u64::from(mib) << 20;
+        builder = builder.receive_budget(bytes).receive_budget_per_peer(bytes / 4);
+    }
+
+    Ok(builder)
+}
+
 /// Joins, and offers until it is stopped or the node ends.
 async fn stay(
     args: &UpArgs,
@@ -95,15 +117,8 @@ async fn stay(
     if args.key.is_none() {
         check_alone(&login, args.name()).await?;
     }
-    let mut builder =
-        join::builder(&args.join)?.name(args.name()).renamable(true).path_loss_timeout(SESSION_TIMEOUT);
-    builder = args
-        .tags
-        .iter()
-        .fold(builder, Builder::capability)
-        .port_mapping(!args.no_port_mapping)
-        .relay_only(args.relay_only);
-    builder = args.port.into_iter().fold(builder, Builder::port).wait_for_portal(true);
+
+    let mut builder = builder(args)?;
     let key = args.key.clone().or_else(|| own_key(args.name()));
     match &key {
         Some(file) => builder = builder.key_file(file),
