@@ -14,6 +14,7 @@
 mod endpoint;
 mod exit;
 mod failure;
+mod log;
 mod room;
 mod runtime;
 mod settings;

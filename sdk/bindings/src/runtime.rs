@@ -6,9 +6,12 @@ use std::sync::LazyLock;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::failure::{Failure, Kind};
+use crate::log;
 
 /// The runtime, and the process that has its threads.
 static RUNTIME: LazyLock<Result<(Runtime, u32), Failure>> = LazyLock::new(|| {
+    log::init_from_env();
+
     let mut builder = Builder::new_multi_thread();
     builder.enable_all().thread_name("meetpoint").on_thread_start(leave_signals_to_the_program);
     let runtime = builder.build();

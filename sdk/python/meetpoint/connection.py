@@ -62,6 +62,11 @@ class Connection:
         """The path that it uses now. It may change while streams go on."""
         return PathInfo(*self._native.path())
 
+    @property
+    def relay_limit(self) -> str | None:
+        """The server flag that raises the relay's rate limit, if that limit has dropped packets in the last 10 seconds."""
+        return self._native.relay_limit
+
     def paths(self) -> AsyncIterator[PathInfo]:
         """The path that it uses now, and whenever that changes. They end when there is none any more."""
         return Arrivals(self._native.paths(), PathInfo)

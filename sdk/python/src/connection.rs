@@ -44,6 +44,11 @@ impl Connection {
         self.0.peer_tags().to_vec()
     }
 
+    #[getter]
+    fn relay_limit(&self) -> Option<&'static str> {
+        self.0.stats().relay_limit.map(meetpoint::RelayLimit::flag)
+    }
+
     fn path(&self) -> Path {
         fields(*self.0.path().borrow())
     }

@@ -65,6 +65,7 @@ class Pair(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((self.to_alice.peer, self.to_alice.peer_name), (self.alice.id, "alice"))
         self.assertEqual(self.to_bob.path.kind, "direct")
         self.assertGreater(self.to_bob.path.rtt, 0)
+        self.assertIsNone(self.to_bob.relay_limit)
         self.assertEqual((await self.to_bob.paths().__anext__()).kind, "direct")
         self.assertIn("bob", [peer.name for peer in self.alice.peers])
 
@@ -77,6 +78,20 @@ class Pair(unittest.IsolatedAsyncioTestCase):
             self.assertFalse(done)
             await phone.resume()
             self.assertEqual((await asyncio.wait_for(connecting, STEP_TIMEOUT_S)).peer_name, "bob")
+
+    async def test_receive_budget_limits_unread_data(self) -> None:
+        async with node("sensor", receive_budget=64 << 20, receive_budget_per_peer=1 << 20) as sensor:
+            to_sensor, from_alice = await asyncio.gather(self.alice.connect("sensor"), sensor.accept())
+            data = bytes(3 << 19)
+            async with await to_sensor.open_uni() as send:
+                writing = asyncio.ensure_future(send.write(data))
+                done, _ = await asyncio.wait([writing], timeout=1)
+                self.assertFalse(done)
+
+                recv = await from_alice.accept_uni()
+                self.assertEqual(await asyncio.wait_for(recv.readexactly(len(data)), STEP_TIMEOUT_S), data)
+                await writing
+                await send.finish()
 
     async def test_stream_read_methods(self) -> None:
         recv = await self.sent(b"one\ntwo\nthree and more")
@@ -277,6 +292,17 @@ asyncio.run(main())
         command = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", start + program, URL, TOKEN]
         done = subprocess.run(command, check=False, capture_output=True, timeout=STEP_TIMEOUT_S)
         self.assertEqual((done.returncode, done.stderr), (0, b""))
+
+    def test_log_messages_are_printed_on_request(self) -> None:
+        program = """
+import asyncio, sys
+from meetpoint import Node
+asyncio.run(Node(sys.argv[1], name="verbose", join_token=sys.argv[2]).start())
+"""
+        command = [sys.executable, "-c", program, URL, TOKEN]
+        environment = {**os.environ, "MEETPOINT_LOG": "debug"}
+        done = subprocess.run(command, check=True, capture_output=True, timeout=STEP_TIMEOUT_S, env=environment)
+        self.assertIn(b"control channel opened", done.stderr)
 
     def test_a_program_that_just_ends(self) -> None:
         self.ends_well("")

@@ -1,0 +1,26 @@
+//! Prints the SDK's log messages, which programs in other languages have no other way to see.
+
+use std::{env, io};
+
+use tracing::Level;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+
+const VARIABLE: &str = "MEETPOINT_LOG";
+
+/// Writes log messages to standard error if the environment sets a log level.
+pub(crate) fn init_from_env() {
+    let Some(levels) = env::var(VARIABLE).ok().filter(|levels| !levels.is_empty()) else { return };
+    let warnings = Targets::new().with_default(Level::WARN);
+    // Warnings are the default, so that a misspelled level, which parses as a module, hides nothing.
+    let targets = match levels.parse::<Targets>() {
+        Ok(targets) if targets.default_level().is_some() => targets,
+        Ok(targets) => warnings.with_targets(targets),
+        Err(_) => warnings,
+    };
+    let output = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(io::stderr);
+
+    // A Rust program that embeds the bindings may already have a subscriber.
+    let _ = tracing_subscriber::registry().with(output).with(targets).try_init();
+}
