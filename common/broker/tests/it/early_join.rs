@@ -107,6 +107,26 @@ fn a_delayed_early_proof_does_not_replace_a_session() {
 }
 
 #[test]
+fn an_early_join_that_the_registry_delayed_does_not_replace_a_session() {
+    let mut rig = Rig::new(EffectiveNetwork::Public);
+    rig.admits = false;
+    let abandoned = open(&mut rig, own_hello(), early_proof(CHANNEL), Some(CHANNEL));
+    rig.admits = true;
+    let current = rig.join(1, SOURCE, "10.0.1.2");
+
+    rig.feed(Input::Admitted {
+        conn: abandoned,
+        given_name: None,
+        not_after_unix_s: 1_900_000_000,
+        credential: None,
+        resume_token: None,
+    });
+
+    assert_eq!(rig.refusal(abandoned), Some(Code::RateLimited));
+    assert!(!rig.closed(current));
+}
+
+#[test]
 fn invalid_and_oversized_headers_are_ignored() {
     for value in ["", ".", "é", "e30", "e30.e30", &"A".repeat(10_000)] {
         assert_eq!(EarlyJoin::from_header(value), None);

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use meetpoint_broker::{ClusterConfig, ConnId, Event, Limits, Output};
+use meetpoint_proto::explain::RelayLimit;
 use meetpoint_proto::wire::{CandidateKind, ClientMessage, ServerMessage, TicketOutcome};
 use meetpoint_proto::{Certificate, Code, EffectiveNetwork, Mapping, NatBehavior, NodeId, PublicKey};
 
@@ -364,4 +365,18 @@ fn side_with_the_shorter_round_trip_waits() {
     rig.say(a, connect("node-2", false));
     assert_eq!(rig.introductions(a)[0].start_in_ms, 40);
     assert_eq!(rig.introductions(b)[0].start_in_ms, 0);
+}
+
+#[test]
+fn a_rate_limit_report_only_reaches_a_peer_that_was_introduced() {
+    let (mut rig, a, b) = two_behind_nats();
+    let report = ClientMessage::RateLimited { peer: NodeId::from(&key(2)), limit: RelayLimit::Allocation };
+    let is_report = |message: &ServerMessage| matches!(message, ServerMessage::RateLimited { .. });
+
+    rig.say(a, report.clone());
+    assert!(!rig.sent(b).any(is_report));
+
+    rig.say(a, connect("node-2", false));
+    rig.say(a, report);
+    assert!(rig.sent(b).any(is_report));
 }
