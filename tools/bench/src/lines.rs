@@ -52,6 +52,8 @@ pub enum Case {
     Reordering,
     /// 20 Mbit/s, 40 ms, 1 % loss.
     Loss,
+    /// 20 Mbit/s, 40 ms, 3 % loss.
+    HeavyLoss,
     /// The same as `loss`, with up to 10 ms of jitter.
     LossJitter,
     /// The same as `loss`, with 1 % of packets 5 ms late.
@@ -90,6 +92,7 @@ impl Case {
         match self {
             Self::Reordering => Line { late_permille: 10, ..dsl },
             Self::Loss | Self::ProxyLoss => lossy,
+            Self::HeavyLoss => Line { lost_permille: 30, ..dsl },
             Self::LossJitter => Line { jitter: Duration::from_millis(10), ..lossy },
             Self::LossReordering => Line { late_permille: 10, ..lossy },
             Self::LossPolicer => Line { is_policed: true, ..lossy },
@@ -103,6 +106,10 @@ impl Case {
             Self::Proxy => Line::clean(100, 40),
             Self::Start | Self::StartRelayed => Line::clean(100, 200),
         }
+    }
+
+    const fn uses_proxy(self) -> bool {
+        matches!(self, Self::Proxy | Self::ProxyLoss)
     }
 
     const fn is_shared(self) -> bool {
@@ -199,6 +206,7 @@ fn download(rig: &Rig<'_>, case: Case, mut echo: Pipe, duration: Duration) -> io
     let mut figures: Vec<_> = ["Mbit/s", "competing Mbit/s"].into_iter().zip(received).map(rate).collect();
     trips.sort();
     figures.push(figure("echo, median ms", 1e3 * trips[trips.len() / 2].as_secs_f64(), 0));
+    figures.push(figure("echo, longest ms", 1e3 * trips[trips.len() - 1].as_secs_f64(), 0));
     figures.push(figure("dropped at the bottleneck, %", rig.overflow_percent(), 1));
     Ok(figures)
 }

@@ -25,6 +25,7 @@ pub(super) const ECHO: u8 = b'e';
 pub(super) const DOWNLOAD: u8 = b'd';
 const SERVICE_PORT: u16 = 9000;
 const SERVER_PORT: u16 = 8080;
+const FORWARD_PORT: u16 = 9100;
 const BUFFER_LEN: usize = 64 << 10;
 
 pub(super) enum Contestant {
@@ -120,6 +121,14 @@ impl<'a> Rig<'a> {
                 ));
                 let args = ["up", "--name", "far", "--offer", &format!("data={port}")];
                 self.processes.push(started(&mut self.command(&self.far, program, &args), "far offers"));
+
+                // One node carries both streams, so that they share its connection to the relay.
+                if self.case.uses_proxy() {
+                    let args = ["forward", "far:data", &FORWARD_PORT.to_string()];
+                    let mut forward = self.command(&self.site.host, program, &args);
+                    forward.env("HTTPS_PROXY", self.site.proxy("http://"));
+                    self.processes.push(started(&mut forward, "far:data"));
+                }
             }
             Contestant::Iroh(program) => {
                 let relay = started(
@@ -155,7 +164,7 @@ impl<'a> Rig<'a> {
 
     /// Like [`Rig::open`], with any contestant that needs no server of its own.
     pub(super) fn open_as(&self, contestant: &Contestant, work: u8) -> io::Result<Pipe> {
-        let uses_proxy = matches!(self.case, Case::Proxy | Case::ProxyLoss);
+        let uses_proxy = self.case.uses_proxy();
         let laptop = &self.site.host;
         let service = format!("{}:{SERVICE_PORT}", self.far.addr());
         let mut command = match contestant {
@@ -165,6 +174,10 @@ impl<'a> Rig<'a> {
             }
             Contestant::Bbr | Contestant::Cubic => {
                 self.command(laptop, Path::new("socat"), &["-", &format!("TCP:{service}")])
+            }
+            Contestant::Meetpoint(_) | Contestant::Baseline(_) if uses_proxy => {
+                let target = format!("TCP:127.0.0.1:{FORWARD_PORT},nodelay");
+                self.command(laptop, Path::new("socat"), &["-", &target])
             }
             Contestant::Meetpoint(program) | Contestant::Baseline(program) => {
                 self.command(laptop, program, &["pipe", "far:data"])
