@@ -35,7 +35,7 @@ use tokio::sync::{Notify, watch};
 use crate::socket::jumbo::BASE_PACKET_LEN;
 use loss::LossMeter;
 use loss_cause::LossClassifier;
-use slow_start::SlowStart;
+use slow_start::{Exit, MAX_RESUMPTIONS, SlowStart};
 use stale_rtt::StaleRtt;
 
 /// More than QUIC sends as probes beyond the window, however long an outage lasts: two packets each time, 17 times.
@@ -63,6 +63,8 @@ impl ControllerFactory for Factory {
             loss: LossMeter::default(),
             classifier: LossClassifier::default(),
             slow_start: Some(SlowStart::default()),
+            slow_start_exit: None,
+            resumptions: 0,
             stale_rtt: StaleRtt::default(),
             signals: Arc::default(),
         })
@@ -159,6 +161,9 @@ struct PathController {
     classifier: LossClassifier,
     /// `None` after the first congestion event.
     slow_start: Option<SlowStart>,
+    /// Set until it is known whether slow start should be resumed.
+    slow_start_exit: Option<Exit>,
+    resumptions: u32,
     stale_rtt: StaleRtt,
     /// Shared with the copies that [`Connection::congestion_state`] gives.
     signals: Arc<Signals>,
@@ -173,6 +178,22 @@ impl PathController {
         self.min_window = 0;
         self.classifier = LossClassifier::default();
         self.slow_start = Some(SlowStart::default());
+        self.slow_start_exit = None;
+        self.resumptions = 0;
+    }
+
+    /// Returns to slow start, with the current window, if it has ended although the link was not full.
+    fn review_slow_start_exit(&mut self, now: Instant, sent: Instant) {
+        let Some(exit) = self.slow_start_exit.take_if(|exit| exit.is_complete(now, sent)) else { return };
+        if !exit.was_premature() || self.classifier.has_standing_queue() {
+            return;
+        }
+
+        let mut config = CubicConfig::default();
+        config.initial_window(self.cubic.window());
+        self.cubic = Arc::new(config).build(now, self.mtu.max(GROWTH_UNIT));
+        self.slow_start = Some(SlowStart::default());
+        self.resumptions += 1;
     }
 }
 
@@ -202,6 +223,8 @@ impl Controller for PathController {
         }
 
         self.classifier.on_ack(now, sent, bytes);
+        self.review_slow_start_exit(now, sent);
+
         let is_paused =
             self.slow_start.as_mut().is_some_and(|slow_start| slow_start.is_paused(now, now - sent));
         self.cubic.on_ack(now, sent, bytes, app_limited || is_paused, rtt);
@@ -227,13 +250,23 @@ impl Controller for PathController {
         }
 
         self.min_window = 0;
+        if let Some(exit) = &mut self.slow_start_exit {
+            exit.on_loss(lost_bytes);
+        }
+
         // Without lost bytes, the event is an explicit congestion notification.
         let is_random = lost_bytes > 0 && self.classifier.on_loss(now, sent, lost_bytes, self.cubic.window());
         if is_random && !is_persistent {
             return;
         }
 
-        self.slow_start = None;
+        let was_in_slow_start = self.slow_start.take().is_some();
+        if lost_bytes == 0 || is_persistent {
+            self.slow_start_exit = None;
+        } else if was_in_slow_start && self.resumptions < MAX_RESUMPTIONS {
+            self.slow_start_exit = Some(Exit::new(now, self.cubic.window(), lost_bytes));
+        }
+
         self.cubic.on_congestion_event(now, sent, is_persistent, lost_bytes);
     }
 

@@ -80,6 +80,17 @@ fn heavy_random_loss_is_recognized_after_a_few_reductions() {
 }
 
 #[test]
+fn a_random_loss_does_not_end_slow_start_for_good() {
+    for seed in 1..=16 {
+        let mut simulation = download(Line { lost_permille: 50, ..Line::clean(10, 40) }, seed);
+
+        let rate = simulation.run(Duration::from_secs(8))[0];
+
+        assert!(rate >= 5.0, "{rate} Mbit/s with seed {seed}");
+    }
+}
+
+#[test]
 fn random_loss_is_recognized_despite_jitter_and_reordering() {
     check_throughput(Line { jitter: Duration::from_millis(10), ..LOSSY }, 12.0);
     check_throughput(Line { late_permille: 10, ..LOSSY }, 13.0);

@@ -75,7 +75,7 @@ impl LossClassifier {
         self.gap = self.gap.map(|gap| gap + bytes);
     }
 
-    /// Records the loss of packets that were `sent` earlier. Returns whether it is likely to be random.
+    /// Records a loss, and returns whether it is likely to be random.
     pub(super) fn on_loss(&mut self, now: Instant, sent: Instant, bytes: u64, window: u64) -> bool {
         self.link_loss.record(sent, 0, bytes);
 
@@ -96,8 +96,12 @@ impl LossClassifier {
         let long_gap = LONG_GAP_BYTES.max(window * LONG_GAP_WINDOWS);
         let follows_long_gap = self.gap.replace(0).is_some_and(|gap| gap > long_gap);
 
-        let (Some(base_rtt), Some(round)) = (self.base_rtt, self.previous_round) else { return false };
-        !is_frequent && !follows_long_gap && !round.has_standing_queue(base_rtt)
+        self.previous_round.is_some() && !is_frequent && !follows_long_gap && !self.has_standing_queue()
+    }
+
+    /// Returns whether a queue delayed all packets of the last complete round trip.
+    pub(super) fn has_standing_queue(&self) -> bool {
+        self.base_rtt.zip(self.previous_round).is_some_and(|(base, round)| round.has_standing_queue(base))
     }
 }
 
