@@ -51,6 +51,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 /// Eyeballs does for addresses (RFC 8305, section 5). The delay is long enough to recover from two
 /// lost packets.
 const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_secs(3);
+/// The same delay for the first attempt of a process, which a user or a program is waiting for.
+const FIRST_ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 /// The timeout for receiving `welcome` after the connection has opened. The server applies its own
 /// timeout of 10 seconds.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(12);
@@ -282,7 +284,7 @@ impl Control {
     pub(crate) fn start_clock(&mut self, now: Instant) {
         if let State::Opening { deadline: deadline @ None, race_at, .. } = &mut self.state {
             *deadline = Some(now + OPEN_TIMEOUT);
-            *race_at = Some(now + CONNECTION_ATTEMPT_DELAY);
+            *race_at = Some(now + FIRST_ATTEMPT_DELAY);
             self.offline_since = Some(now);
         }
     }
