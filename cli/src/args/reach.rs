@@ -160,7 +160,7 @@ pub(crate) struct UpArgs {
         long,
         env = "MEETPOINT_RECEIVE_BUDGET",
         value_name = "MIB",
-        value_parser = clap::value_parser!(u32).range(1..),
+        value_parser = clap::value_parser!(u32).range(4..),
         help_heading = heading::NETWORK
     )]
     pub(crate) receive_budget: Option<u32>,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use meetpoint_io::local;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::tcp;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 
 use super::stream::{MAX_WRITE_LEN, Receiving, Sending, Stream};
@@ -171,38 +171,52 @@ async fn pass_on(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
 ) -> Result<(), Broken> {
-    let mut buffer = vec![0; MIN_BUFFER_LEN];
-    let mut large = None;
-
+    let mut buffer = Buffer::new();
     loop {
-        let len = read_or_shrink(from, &mut buffer).await.map_err(Broken::Source)?;
+        let len = buffer.read_or_shrink(from).await.map_err(Broken::Source)?;
         if len == 0 {
             return Ok(());
         }
-        to.write_all(&buffer[..len]).await.map_err(Broken::Target)?;
-        to.flush().await.map_err(Broken::Target)?;
 
-        if buffer.len() < MEDIUM_BUFFER_LEN {
-            large = None;
-        } else if large.is_none() && len == buffer.len() {
-            large = LARGE_BUFFERS.try_acquire().ok();
-        }
-        if len == buffer.len() {
-            let limit = if large.is_some() { MAX_WRITE_LEN } else { MEDIUM_BUFFER_LEN };
-            buffer.resize(limit.min(2 * len), 0);
+        to.write_all(&buffer.bytes[..len]).await.map_err(Broken::Target)?;
+        to.flush().await.map_err(Broken::Target)?;
+        if len == buffer.bytes.len() {
+            buffer.grow();
         }
     }
 }
 
-/// Reads into `buffer`, and shrinks it if that takes long.
-async fn read_or_shrink(from: &mut (impl AsyncRead + Unpin), buffer: &mut Vec<u8>) -> io::Result<usize> {
-    if buffer.len() > MIN_BUFFER_LEN {
-        match timeout(BUFFER_IDLE_TIMEOUT, from.read(buffer)).await {
-            Ok(read) => return read,
-            Err(_) => *buffer = vec![0; MIN_BUFFER_LEN],
-        }
+/// The copy buffer of one direction.
+struct Buffer {
+    bytes: Vec<u8>,
+    large: Option<SemaphorePermit<'static>>,
+}
+
+impl Buffer {
+    fn new() -> Self {
+        Self { bytes: vec![0; MIN_BUFFER_LEN], large: None }
     }
-    from.read(buffer).await
+
+    fn grow(&mut self) {
+        if self.bytes.len() >= MEDIUM_BUFFER_LEN && self.large.is_none() {
+            self.large = LARGE_BUFFERS.try_acquire().ok();
+        }
+
+        let limit = if self.large.is_some() { MAX_WRITE_LEN } else { MEDIUM_BUFFER_LEN };
+        self.bytes.resize(limit.min(2 * self.bytes.len()), 0);
+    }
+
+    /// Reads into the buffer, and shrinks it if that takes long.
+    async fn read_or_shrink(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
+        if self.bytes.len() > MIN_BUFFER_LEN {
+            match timeout(BUFFER_IDLE_TIMEOUT, from.read(&mut self.bytes)).await {
+                Ok(read) => return read,
+                Err(_) => *self = Self::new(),
+            }
+        }
+
+        from.read(&mut self.bytes).await
+    }
 }
 
 #[cfg(test)]
@@ -214,13 +228,17 @@ mod tests {
         for (silence, expected) in
             [(BUFFER_IDLE_TIMEOUT / 2, MAX_WRITE_LEN), (BUFFER_IDLE_TIMEOUT * 2, MIN_BUFFER_LEN)]
         {
-            let ((mut near, mut far), mut buffer) = (tokio::io::duplex(8), vec![0; MAX_WRITE_LEN]);
+            let (mut near, mut far) = tokio::io::duplex(8);
+            let mut buffer = Buffer::new();
+            (0..8).for_each(|_| buffer.grow());
+
             let write = async {
                 sleep(silence).await;
                 near.write_all(b"late").await
             };
-            let ((), len) = tokio::try_join!(write, read_or_shrink(&mut far, &mut buffer)).unwrap();
-            assert_eq!((&buffer[..len], buffer.capacity()), (&b"late"[..], expected));
+            let ((), len) = tokio::try_join!(write, buffer.read_or_shrink(&mut far)).unwrap();
+            assert_eq!((&buffer.bytes[..len], buffer.bytes.capacity()), (&b"late"[..], expected));
+            assert_eq!(buffer.large.is_some(), expected == MAX_WRITE_LEN);
         }
     }
 }
