@@ -397,7 +397,7 @@ impl ServerSettings {
         tls.alpn_protocols = protocols;
         let mut config = ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(tls)?));
         let mut tokens = ValidationTokenConfig::default();
-        // QUIC need not validate addresses: only verified ones reach it.
+        // QUIC need not validate addresses, because a handshake only completes on a verified path.
         tokens.sent(0);
         let mut transport = transport_config(self.idle_timeout, path);
         transport.initial_rtt(ACCEPT_INITIAL_RTT);

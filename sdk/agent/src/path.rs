@@ -189,8 +189,9 @@ pub(crate) enum Output {
     Transmit { pair: CandidatePair, payload: Vec<u8>, ttl: Option<u8> },
     /// Create TURN permissions for these addresses before sending to them through the allocation.
     Permit { allocation: AllocationId, remotes: Vec<SocketAddr> },
-    /// Bind a TURN channel for this pair, if it uses an allocation.
-    Bind(CandidatePair),
+    /// Bind a TURN channel for this pair, if it uses an allocation. `allows_head_start` means that
+    /// a first check has just been sent, so a handshake packet cannot disturb the peer's NAT.
+    Bind { pair: CandidatePair, allows_head_start: bool },
     /// Open `count` extra sockets for port guessing, after closing any unused sockets from earlier
     /// attempts. If `count` is zero, the guesses are sent from the main socket.
     OpenSockets { first: u16, count: u16, ipv6: bool },

@@ -12,7 +12,7 @@ use crate::socket::mux::Evidence;
 use crate::socket::paths::Route;
 
 impl Driver {
-    /// Starts a handshake, or prepares to respond to one, after the peer's check has arrived on `pair`.
+    /// Starts a handshake, or prepares to respond to one, after a check has arrived on `pair`.
     pub(super) fn head_start_after_check(&mut self, peer: NodeId, pair: CandidatePair) {
         let Some(route) = self.parts.mux.paths().route_for(pair) else { return };
 
@@ -21,8 +21,10 @@ impl Driver {
             self.give_head_start(peer, pair, route, Evidence::Check);
         }
 
+        // A peer has only one head start, and a waiting `connect` call may still need it.
         let now = Instant::now();
         if self.parts.agent.may_respond_early(&peer, pair)
+            && self.waiting_caller(&peer).is_none()
             && !self.parts.is_relay_only
             && self.parts.mux.begin_head_start(now, &peer, route, Evidence::Check)
         {
@@ -39,12 +41,9 @@ impl Driver {
         evidence: Evidence,
     ) {
         let agent = &self.parts.agent;
-        let Some((rtt, name)) = agent.head_start_rtt(&peer, pair).zip(agent.peer_name(&peer)) else { return };
-        let waiting = self.head_starts.iter().position(|(name_or_id, caller)| {
-            !caller.is_closed() && means_node(name_or_id, &peer, name.as_str())
-        });
+        let Some(rtt) = agent.head_start_rtt(&peer, pair) else { return };
 
-        if let Some(index) = waiting
+        if let Some(index) = self.waiting_caller(&peer)
             && !self.parts.is_relay_only
             && self.parts.mux.begin_head_start(Instant::now(), &peer, route, evidence)
         {
@@ -52,5 +51,14 @@ impl Driver {
             // The call may have been cancelled just now.
             let _ = caller.send(HeadStart { peer, permit: agent.peer_permit(&peer), rtt });
         }
+    }
+
+    /// Returns the position of a `connect` call that waits for `peer` and has had no head start.
+    fn waiting_caller(&self, peer: &NodeId) -> Option<usize> {
+        let name = self.parts.agent.peer_name(peer)?;
+
+        self.head_starts.iter().position(|(name_or_id, caller)| {
+            !caller.is_closed() && means_node(name_or_id, peer, name.as_str())
+        })
     }
 }

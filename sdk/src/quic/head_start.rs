@@ -1,7 +1,7 @@
 //! Starts a handshake while the path to the peer is still being verified.
 //!
-//! Until the path is verified, the socket only sends the first Initial packets, and does not pass on
-//! the response. The handshake therefore cannot complete on an unverified path.
+//! Until the path is verified, the socket only sends the first Initial packets, and does not
+//! deliver the response. The handshake therefore cannot complete on an unverified path.
 
 use std::time::{Duration, Instant};
 

@@ -10,7 +10,8 @@
 //!
 //! Reads are driven by QUIC. [`Mux`] returns packets from verified peers to QUIC, labeled with the
 //! peer's synthetic address ([`crate::socket::paths`]), and sends all STUN messages to the driver
-//! through a bounded channel. Everything else is dropped and counted.
+//! through a bounded channel. Everything else is dropped and counted, except for the [first
+//! packets](early) of a handshake.
 //!
 //! **Socket errors are never returned to QUIC**, because they would close a connection or the whole
 //! endpoint. If a network becomes unreachable, the agent replaces the path, and QUIC retransmits
@@ -306,7 +307,7 @@ impl Mux {
         }
     }
 
-    /// Receives batches of QUIC packets, each from one verified peer.
+    /// Receives batches of QUIC packets, each from one peer.
     fn poll_batches(
         &self,
         cx: &mut Context<'_>,

@@ -48,11 +48,18 @@ impl Agent {
     }
 
     /// Requests a channel for a pair to `peer`, and reports it if a handshake can already use it.
-    pub(super) fn bind_channel(&mut self, now: Instant, peer: NodeId, pair: CandidatePair) {
+    pub(super) fn bind_channel(
+        &mut self,
+        now: Instant,
+        peer: NodeId,
+        pair: CandidatePair,
+        allows_head_start: bool,
+    ) {
         let Base::Relay(id) = pair.base else { return };
         let requested = self.relays.for_allocation(id).bind(now, &mut self.env, id, pair.remote);
 
         if let Some(channel) = requested
+            && allows_head_start
             && self.head_start_rtt(&peer, pair).is_some()
         {
             self.env.push(Output::ChannelRequested { peer, pair, channel });

@@ -379,7 +379,9 @@ impl Agent {
             PathOutput::Permit { allocation, remotes } => {
                 self.relays.for_allocation(allocation).permit(now, &mut self.env, allocation, &remotes);
             }
-            PathOutput::Bind(pair) => self.bind_channel(now, peer, pair),
+            PathOutput::Bind { pair, allows_head_start } => {
+                self.bind_channel(now, peer, pair, allows_head_start);
+            }
             PathOutput::OpenSockets { first, count, ipv6 } => self.open_sockets(first, count, ipv6),
             PathOutput::Path(path) => self.env.push(Output::Path { peer, path }),
             PathOutput::AcceptFrom(pair) => self.env.push(Output::Hear { peer, pair }),

@@ -160,7 +160,7 @@ impl PathAgent {
         if self.pairs.accept_from(pair) && cx.is_ready(pair) {
             self.push(Output::AcceptFrom(pair));
         }
-        self.push(Output::Bind(pair));
+        self.push(Output::Bind { pair, allows_head_start: false });
 
         // Send the triggered check before the response. The peer will then respond to the triggered
         // check before sending any data. Barring packet reordering, the pair is already valid on
@@ -224,7 +224,7 @@ impl PathAgent {
             return self.on_carrier_response(now, carrier, rtt);
         }
 
-        self.push(Output::Bind(pair));
+        self.push(Output::Bind { pair, allows_head_start: false });
         let since = self.record_ticket_success(now, cx, &sent);
         self.keys.record_username_format(response);
 
@@ -298,11 +298,13 @@ impl PathAgent {
         }
     }
 
-    /// Binds TURN channels for the first [`EARLY_CHANNELS`] pairs of each allocation.
-    pub(super) fn bind_early(&mut self, pairs: &[CandidatePair]) {
+    /// Binds TURN channels for the first [`EARLY_CHANNELS`] pairs of each allocation. `checked`
+    /// lists the pairs whose first check has already been sent.
+    pub(super) fn bind_early(&mut self, pairs: &[CandidatePair], checked: &[CandidatePair]) {
         for (allocation, remotes) in group_by_allocation(pairs) {
             for remote in remotes.into_iter().take(EARLY_CHANNELS) {
-                self.push(Output::Bind(CandidatePair { base: Base::Relay(allocation), remote }));
+                let pair = CandidatePair { base: Base::Relay(allocation), remote };
+                self.push(Output::Bind { pair, allows_head_start: checked.contains(&pair) });
             }
         }
     }

@@ -208,7 +208,7 @@ impl World {
                     };
                     self.packets.push(Packet { at: self.now + TRIP * trips, from, to: pair.remote, payload });
                 }
-                Output::Bind(pair) => {
+                Output::Bind { pair, .. } => {
                     let is_relayed = matches!(pair.base, Base::Relay(_));
                     if is_relayed && node.allocations.channels.insert(pair) {
                         self.tell(at, Input::Channel { pair, is_bound: true });

@@ -225,6 +225,7 @@ impl PathAgent {
         pairs.retain(|pair| self.may_relay(cx, *pair));
         self.request_permissions(&pairs);
 
+        let mut checked = Vec::new();
         if !pairs.is_empty()
             && let Some(punch) = self.tickets.get_mut(&ticket)
         {
@@ -234,10 +235,11 @@ impl PathAgent {
             punch.add_late(now, &immediate);
             punch.add_late(now + PEER_FIRST_TIMEOUT, &delayed);
             self.run_ticket(now, cx, ticket);
+            checked = immediate;
         }
 
         // Bind the channels right after sending the checks, so that they are ready by the time the
         // first response arrives.
-        self.bind_early(&pairs);
+        self.bind_early(&pairs, &checked);
     }
 }

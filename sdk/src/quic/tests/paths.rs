@@ -379,6 +379,10 @@ async fn an_early_response_does_not_complete_the_handshake_at_the_accepting_side
     let connecting = async {
         let connection = a.quic.connect_by_default(&b.id, MAX_INITIAL_RTT).await.unwrap();
         wait_until("the last flight has arrived", || b.mux.stats().unverified >= 3).await;
+
+        // A further check must not deliver that flight.
+        b.mux.accept_one_initial(Instant::now(), &a.id, route);
+        sleep(Duration::from_millis(100)).await;
         connection
     };
     let _connection = tokio::select! {

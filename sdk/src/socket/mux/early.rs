@@ -5,7 +5,7 @@
 //! packet overtakes it. If the packet were dropped, QUIC would take three round trips to retransmit
 //! it.
 //!
-//! During a [head start](super::head_start), one packet is passed on without waiting. A handshake
+//! During a [head start](super::head_start), one packet is delivered without waiting. A handshake
 //! needs a second one, so it still cannot complete before its source is verified.
 
 use std::collections::VecDeque;
@@ -24,6 +24,11 @@ use crate::socket::paths::{Route, Sources, SyntheticAddr};
 /// A further packet displaces the oldest.
 const MAX_HELD: usize = 16;
 const MAX_AGE: Duration = Duration::from_secs(1);
+/// The number of peers that can have a packet delivered early within one interval.
+const MAX_EXPECTED: usize = 256;
+/// The time between two packets that are delivered early for one peer. It is longer than a
+/// handshake may take, so the second packet cannot complete the handshake of the first.
+const EARLY_DELIVERY_INTERVAL: Duration = Duration::from_secs(40);
 /// The upper half of an Initial packet's first byte (RFC 9000, section 17.2.2).
 const INITIAL: u8 = 0xC;
 
@@ -48,12 +53,13 @@ struct Held {
     packet: Box<[u8]>,
 }
 
-/// An origin whose next Initial packet is passed on immediately.
+/// A peer whose first Initial packet is delivered immediately.
 #[derive(Debug)]
 struct Expected {
-    origin: Route,
-    since: Instant,
     sender: SyntheticAddr,
+    since: Instant,
+    /// `None` once the packet has been delivered.
+    origin: Option<Route>,
 }
 
 #[derive(Debug, Default)]
@@ -62,7 +68,6 @@ pub(super) struct EarlyPackets(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     held: VecDeque<Held>,
-    /// Each entry belongs to a head start, which limits their number.
     expected: Vec<Expected>,
 }
 
@@ -76,9 +81,10 @@ impl Mux {
 
         let now = Instant::now();
         let State { held, expected } = &mut *self.early.0.lock();
-        if let Some(index) = expected.iter().position(|one| one.origin == origin && now < one.since + MAX_AGE)
-        {
-            return self.relayed.push(expected.swap_remove(index).sender, packet);
+        let is_expected = |one: &&mut Expected| one.origin == Some(origin) && now < one.since + MAX_AGE;
+        if let Some(one) = expected.iter_mut().find(is_expected) {
+            one.origin = None;
+            return self.relayed.push(one.sender, packet);
         }
 
         if held.len() >= MAX_HELD {
@@ -106,12 +112,16 @@ impl Mux {
     pub(crate) fn accept_one_initial(&self, now: Instant, peer: &NodeId, origin: Route) {
         let sender = SyntheticAddr::of(peer);
         let State { held, expected } = &mut *self.early.0.lock();
-        expected.retain(|one| now < one.since + MAX_AGE);
+        expected.retain(|one| now < one.since + EARLY_DELIVERY_INTERVAL);
+        if expected.len() >= MAX_EXPECTED || expected.iter().any(|one| one.sender == sender) {
+            return;
+        }
 
         let index = held.iter().position(|one| one.origin == origin && now < one.since + MAX_AGE);
-        match index.and_then(|index| held.remove(index)) {
-            Some(one) => self.relayed.push(sender, &one.packet),
-            None => expected.push(Expected { origin, since: now, sender }),
+        let arrived = index.and_then(|index| held.remove(index));
+        expected.push(Expected { sender, since: now, origin: arrived.is_none().then_some(origin) });
+        if let Some(one) = arrived {
+            self.relayed.push(sender, &one.packet);
         }
     }
 

@@ -77,7 +77,7 @@ impl Mux {
     /// Repeats a head start that only had a candidate, on the route of the peer's first check.
     pub(crate) fn confirm_head_start(&self, peer: &NodeId, route: Route) {
         let packets = match self.head_starts.0.lock().get_mut(&SyntheticAddr::of(peer)) {
-            Some(start) if start.evidence == Evidence::Candidate => {
+            Some(start) if start.evidence == Evidence::Candidate && start.since.elapsed() < MAX_AGE => {
                 start.route = route;
                 start.evidence = Evidence::Check;
                 start.packets.clone()

@@ -32,8 +32,8 @@ impl Unbatcher {
         }
     }
 
-    /// Copies one packet into each of `buffers`, and returns how many were used. `receive` is called
-    /// for more batches if no packets are left.
+    /// Copies one packet into each of `buffers`, and returns how many were used. `receive` is
+    /// called for more batches if no packets are left.
     ///
     /// An empty batch also uses a buffer, so that it counts toward quinn's limit on work per poll.
     pub(super) fn poll(
