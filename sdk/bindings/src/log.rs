@@ -13,7 +13,7 @@ const VARIABLE: &str = "MEETPOINT_LOG";
 pub(crate) fn init_from_env() {
     let Some(levels) = env::var(VARIABLE).ok().filter(|levels| !levels.is_empty()) else { return };
     let warnings = Targets::new().with_default(Level::WARN);
-    // Warnings are the default, so that a misspelled level, which parses as a module, hides nothing.
+    // A misspelled level parses as the name of a module, and must not hide the warnings.
     let targets = match levels.parse::<Targets>() {
         Ok(targets) if targets.default_level().is_some() => targets,
         Ok(targets) => warnings.with_targets(targets),

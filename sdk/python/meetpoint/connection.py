@@ -64,7 +64,10 @@ class Connection:
 
     @property
     def relay_limit(self) -> str | None:
-        """The server flag that raises the relay's rate limit, if that limit has dropped packets in the last 10 seconds."""
+        """The server flag that raises the relay's rate limit, or None.
+
+        It is set if that limit has dropped packets in the last 10 seconds.
+        """
         return self._native.relay_limit
 
     def paths(self) -> AsyncIterator[PathInfo]:

@@ -47,8 +47,8 @@ pub(crate) enum StreamUse {
     Shared,
 }
 
-/// Returns a future that grows the window of `connection` for as long as it is polled. It also keeps
-/// the connection's unread `datagrams` within the budget.
+/// Returns a future that grows the window of `connection` for as long as it is polled. It also
+/// keeps the connection's unread `datagrams` within the budget.
 pub(super) fn tune(
     connection: Arc<Connection>,
     datagrams: Arc<Backlog>,
@@ -180,7 +180,7 @@ impl Demand {
         self.blocked_since = None;
     }
 
-    /// Returns `true`, only once, when the streams that share the connection have long been blocked.
+    /// Returns `true`, only once, when all streams of the connection have long been blocked.
     fn take_stall(&mut self, now: Instant) -> bool {
         let is_stalled = self.stream_use == StreamUse::Shared
             && self.blocked_since.is_some_and(|since| now >= since + STALL_WARNING_DELAY);
