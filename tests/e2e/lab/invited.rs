@@ -131,7 +131,8 @@ fn invited_machines_browse_and_measure() {
             .expect_line("that it is ready", STEP_TIMEOUT, |line| line.contains("listening").then_some(()))
             .unwrap_or_else(|error| panic!("{error}"));
         let mut client = laptop.host.command("iperf3");
-        client.args(["--client", "127.0.0.1", "--time", "1", "--json"]).args(direction);
+        // The amount is well above what the socket buffers hold when the client stops measuring.
+        client.args(["--client", "127.0.0.1", "--bytes", "12M", "--json"]).args(direction);
         let output = client.output().expect("it runs");
         let found: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         let received = found["end"]["sum_received"]["bytes"].as_u64();
