@@ -181,7 +181,8 @@ impl Messenger {
         let to = self.find(to).map_err(SendError::from)?;
         let _drain_guard = self.drain_guard();
         let (_shared, mut send, mut answers) = self.open_transfer(to, name).await?;
-        let (mut buffer, mut sent) = (BytesMut::with_capacity(CHUNK_LEN), 0);
+        let mut buffer = BytesMut::with_capacity(CHUNK_LEN);
+        let mut sent = 0;
         loop {
             buffer.reserve(CHUNK_LEN);
             match reader.read_buf(&mut buffer).await {

@@ -258,7 +258,8 @@ impl Builder {
         let (commands, command_queue) = mpsc::channel(COMMAND_QUEUE);
         let failures = ConnectFailures::new(servers, !self.sources.is_empty());
         let (stage, stages) = watch::channel(Stage::Starting(failures.clone()));
-        let (tasks, cancel) = (Tasks::in_current_runtime(), CancellationToken::new());
+        let tasks = Tasks::in_current_runtime();
+        let cancel = CancellationToken::new();
         let parts = Parts {
             agent: Agent::with_servers(config, servers.iter().map(|server| server.rank).collect(), seed),
             mux: Arc::clone(&mux),
