@@ -42,7 +42,8 @@ const PLACEHOLDERS: [(&str, &str); 8] = [
 /// The addresses of the machine, as the documents have them.
 const ADDRESSES: [&str; 4] = ["192.168.1.10", "203.0.113.10", "203.0.113.11", "203.0.113.20"];
 
-/// The start of each document's script. The timeouts allow for a busy machine.
+/// The start of each document's script. The timeouts only detect commands that hang. On a busy
+/// machine, linking a C program with the debug library takes minutes.
 const PRELUDE: &str = r##"
 set -u
 mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns
@@ -60,7 +61,7 @@ trap finish_all EXIT
 run() {
     echo "\$ $1"
     [[ $1 == export\ * ]] && eval "$1" && return
-    timeout 60 bash -c "$1" </dev/null && return
+    timeout 600 bash -c "$1" </dev/null && return
     echo "FAILED with $?: $1"
     exit 1
 }
