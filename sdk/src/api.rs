@@ -4,14 +4,17 @@
 //! state and a command queue.
 
 pub(crate) mod command;
+pub(crate) mod connect_error;
 pub(crate) mod connect_history;
 pub(crate) mod connection;
 pub(crate) mod context;
+pub(crate) mod dialer;
 pub(crate) mod event;
 pub(crate) mod lease;
 pub(crate) mod lifetime;
 pub(crate) mod pass;
 pub(crate) mod path_info;
+pub(crate) mod peer_ref;
 pub(crate) mod permit;
 pub(crate) mod protocol;
 pub(crate) mod room;

@@ -178,11 +178,13 @@ pub mod trace;
 
 pub use addons::directory::Directory;
 pub use addons::{directory, logs};
+pub use api::connect_error::ConnectError;
 pub use api::connection::{Connection, ConnectionStats};
 pub use api::event::{Classification, Event, Events, Peer};
 pub use api::lease::{Lease, LeaseError};
 pub use api::path_info::{Detour, PathInfo, PathKind};
-pub use api::protocol::{ConnectError, PeerRef, Protocol};
+pub use api::peer_ref::PeerRef;
+pub use api::protocol::Protocol;
 pub use api::room::{Room, RoomError, RoomEvent, RoomMember};
 pub use api::undelivered::Undelivered;
 #[cfg(feature = "webrtc")]

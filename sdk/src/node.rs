@@ -9,12 +9,13 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::api::command::Command;
 #[cfg(doc)]
+use crate::api::connect_error::ConnectError;
+#[cfg(doc)]
 use crate::api::connection::Connection;
 use crate::api::context::NodeContext;
+use crate::api::dialer::Dialer;
 use crate::api::event::{Classification, Events, Peer};
-#[cfg(doc)]
-use crate::api::protocol::ConnectError;
-use crate::api::protocol::{Dialer, Protocol};
+use crate::api::protocol::Protocol;
 use crate::api::shared::Shared;
 use crate::driver::Stage;
 use crate::node::addons::Addons;

@@ -11,8 +11,10 @@ use std::time::Duration;
 use meetpoint_proto::{Code, NodeId};
 use tokio::time::timeout;
 
+use crate::api::connect_error::ConnectError;
+use crate::api::peer_ref::PeerRef;
 use crate::api::permit::STREAM_PREFIX;
-use crate::api::protocol::{ConnectError, PeerRef, Protocol};
+use crate::api::protocol::Protocol;
 use crate::node::Node;
 use crate::quic::{ConnectError as HandshakeError, ProtocolError};
 

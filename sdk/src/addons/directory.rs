@@ -42,7 +42,7 @@ pub use sync::Synced;
 pub use watch::{MissingBlocks, Rarity};
 
 use crate::api::context::NodeContext;
-use crate::api::protocol::Dialer;
+use crate::api::dialer::Dialer;
 use crate::tasks::Tasks;
 use client::Client;
 use journal::Journal;

@@ -5,7 +5,7 @@ use std::time::Instant;
 use meetpoint_proto::ClusterName;
 use tokio_util::sync::CancellationToken;
 
-use super::protocol::Dialer;
+use super::dialer::Dialer;
 use crate::key::NodeKey;
 
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::command::{Command, Granted, Hold};
-use super::protocol::Dialer;
+use super::dialer::Dialer;
 use crate::clock::millis;
 
 /// A named, cluster-wide lock that this node holds exclusively.

@@ -15,7 +15,8 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 
 use super::command::Command;
-use super::protocol::{Dialer, PeerRef};
+use super::dialer::Dialer;
+use super::peer_ref::PeerRef;
 use super::shared::Shared;
 use roster::Roster;
 

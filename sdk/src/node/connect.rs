@@ -1,8 +1,10 @@
 //! Opens and accepts connections to peers.
 
 use super::Node;
+use crate::api::connect_error::ConnectError;
 use crate::api::connection::Connection;
-use crate::api::protocol::{ConnectError, PeerRef, Protocol};
+use crate::api::peer_ref::PeerRef;
+use crate::api::protocol::Protocol;
 use crate::quic::ProtocolError;
 
 /// Protocol names with this prefix are reserved for internal use.

@@ -11,7 +11,7 @@ use meetpoint_proto::NatBehavior;
 use meetpoint_proto::explain::{CurrentPath, Evidence, Party, sentence};
 
 use super::Node;
-use crate::api::protocol::PeerRef;
+use crate::api::peer_ref::PeerRef;
 use crate::api::shared::{NoUdp, Shared};
 use crate::clock::millis;
 use crate::server::stream::OpenOptions;

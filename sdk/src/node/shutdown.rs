@@ -8,8 +8,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::Node;
 use crate::api::command::Command;
+use crate::api::dialer::Dialer;
 use crate::api::lifetime::{NODE_DROPPED, NODE_LEAVES};
-use crate::api::protocol::Dialer;
 use crate::api::undelivered::Undelivered;
 use crate::driver::Stage;
 

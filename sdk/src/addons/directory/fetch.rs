@@ -15,9 +15,10 @@ use super::error::FetchError;
 use super::part::{CHUNK_LEN, Part, digest};
 use super::serve::PROTOCOL;
 use super::work::Work;
+use crate::api::connect_error::ConnectError;
 use crate::api::connection::Connection;
+use crate::api::dialer::Dialer;
 use crate::api::path_info::PathKind;
-use crate::api::protocol::{ConnectError, Dialer};
 
 /// Holders that are asked, the nearest first. The others are hardly better.
 const MAX_HOLDERS: usize = 16;

@@ -21,7 +21,8 @@ use tokio_util::sync::CancellationToken;
 use super::part::{CHUNK_LEN, blocking};
 use super::work::Work;
 use crate::api::connection::Connection;
-use crate::api::protocol::{Dialer, Protocol};
+use crate::api::dialer::Dialer;
+use crate::api::protocol::Protocol;
 use crate::quic::ProtocolError;
 use crate::tasks::Tasks;
 

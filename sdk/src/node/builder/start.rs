@@ -16,8 +16,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::Builder;
 use crate::api::context::NodeContext;
+use crate::api::dialer::Dialer;
 use crate::api::lifetime::Connections;
-use crate::api::protocol::{Dialer, Protocol};
+use crate::api::protocol::Protocol;
 use crate::api::shared::Shared;
 use crate::driver::{Driver, Parts, Stage};
 use crate::key::NodeKey;

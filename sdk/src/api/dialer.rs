@@ -1,0 +1,282 @@
+//! Finds paths to peers and opens connections over them.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::access::Permit;
+use meetpoint_proto::explain::Outcome;
+use meetpoint_proto::name::means_node;
+use meetpoint_proto::text::trim;
+use meetpoint_proto::wire::Refusal;
+use meetpoint_proto::{Code, NodeId};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::sleep;
+
+use super::command::{Command, HeadStart};
+use super::connect_error::ConnectError;
+use super::connection::Connection;
+use super::event::{Event, Events};
+use super::lifetime::{Connections, State, Supervisor};
+use super::path_info::{PathInfo, PathKind};
+use super::peer_ref::PeerRef;
+use super::permit::{Direction, STREAM_PREFIX, allows};
+use super::shared::{PeerUse, Shared};
+use crate::quic::{CLOSE_LOST, ConnectError as QuicError, Liveness, NOT_PERMITTED, Quic, StreamUse};
+use crate::tasks::{SyncBoxFuture, Tasks};
+use crate::trace::Span;
+
+/// How many times `connect_when_present` retries a failed handshake. A peer that is shutting down
+/// rejects new connections, but still appears online until it has notified the server. A failed
+/// handshake may just mean that the peer is about to go offline.
+const MAX_HANDSHAKE_RETRIES: u32 = 30;
+const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Finds paths to peers and opens connections over them. Shared by all protocols of a node.
+#[derive(Debug, Clone)]
+pub(crate) struct Dialer {
+    pub(crate) id: NodeId,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) commands: mpsc::Sender<Command>,
+    requests: Arc<AtomicU32>,
+    pub(crate) quic: Quic,
+    pub(crate) tasks: Tasks,
+    pub(crate) connections: Arc<Connections>,
+}
+
+impl Dialer {
+    pub(crate) fn new(
+        id: NodeId,
+        shared: Arc<Shared>,
+        commands: mpsc::Sender<Command>,
+        quic: Quic,
+        tasks: Tasks,
+        connections: Arc<Connections>,
+    ) -> Self {
+        Self { id, shared, commands, requests: Arc::new(AtomicU32::new(1)), quic, tasks, connections }
+    }
+
+    /// Allocates an ID for a request to the driver.
+    pub(crate) fn number(&self) -> u32 {
+        self.requests.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Connects to a peer using the given protocol, which does not have to be registered on this
+    /// node.
+    pub(crate) fn connect<'a>(
+        &'a self,
+        protocol: &'a str,
+        peer: PeerRef,
+        wait: bool,
+    ) -> SyncBoxFuture<'a, Result<Connection, ConnectError>> {
+        Box::pin(async move {
+            let span = Span::client("connect");
+            let connecting = async {
+                match wait {
+                    true => self.connect_when_present(protocol, &peer, &span).await,
+                    false => self.try_connect(protocol, &peer, false, &span).await,
+                }
+            };
+            let outcome = self.connections.ending.run_until_cancelled(connecting).await;
+            let outcome = outcome.unwrap_or(Err(ConnectError::NodeEnded));
+            match &outcome {
+                Ok(connection) => describe(&span, protocol, connection),
+                Err(error) => {
+                    span.set("meetpoint.peer", &peer.0);
+                    span.fail(error);
+                }
+            }
+            outcome
+        })
+    }
+
+    async fn connect_when_present(
+        &self,
+        protocol: &str,
+        peer: &PeerRef,
+        span: &Span,
+    ) -> Result<Connection, ConnectError> {
+        let mut retries = 0;
+        loop {
+            let mut has_left = false;
+            let watching = async {
+                departure(self.shared.subscribe(), trim(&peer.0)).await;
+                // Keep trying, because the peer may just have lost its server connection and still
+                // be able to respond.
+                has_left = true;
+                pending().await
+            };
+            let outcome = tokio::select! {
+                biased;
+                never = watching => never,
+                outcome = self.try_connect(protocol, peer, true, span) => outcome,
+            };
+            match outcome {
+                // The failure belongs to the peer's previous session, so wait for it to rejoin.
+                Err(ConnectError::Refused(_) | ConnectError::Handshake(_)) if has_left => {}
+                Err(ConnectError::Handshake(QuicError::Refused | QuicError::Lost(_) | QuicError::NoPath))
+                    if retries < MAX_HANDSHAKE_RETRIES =>
+                {
+                    retries += 1;
+                    sleep(HANDSHAKE_RETRY_INTERVAL).await;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    async fn try_connect(
+        &self,
+        protocol: &str,
+        peer: &PeerRef,
+        wait: bool,
+        span: &Span,
+    ) -> Result<Connection, ConnectError> {
+        let (reply, mut answer) = oneshot::channel();
+        let (head_start, may_start) = oneshot::channel();
+        // Older servers match names case-sensitively, so use the casing that the peer registered.
+        let word = self.shared.spelling(trim(&peer.0));
+        let _traced = self.shared.traced_connects.note(&word, span);
+        let command = Command::Connect { peer: word.clone(), wait, reply, head_start };
+        self.commands.send(command).await.map_err(|_| ConnectError::NodeEnded)?;
+
+        let mut early = None;
+        let answer = tokio::select! {
+            biased;
+            answer = &mut answer => answer,
+            Ok(HeadStart { peer, permit, rtt }) = may_start => {
+                if allows(&permit, Direction::Outbound, protocol) {
+                    early = self.quic.start_early(peer, rtt, protocol.as_bytes());
+                }
+                answer.await
+            }
+        };
+
+        let answer = answer.map_err(|_| ConnectError::NodeEnded)?;
+        let (peer, in_use) = answer.map_err(|refusal| self.not_met(&word, refusal))?;
+        let PathInfo { kind, rtt, elapsed, .. } = *self.shared.path(&peer).ok_or(QuicError::NoPath)?.borrow();
+        let elapsed_ms = u32::try_from(elapsed.as_millis()).unwrap_or(u32::MAX);
+        let outcome = match kind {
+            PathKind::Direct | PathKind::Detour => Outcome::Direct { elapsed_ms },
+            PathKind::Relayed => Outcome::Relayed,
+        };
+        self.note_meeting(peer, outcome);
+        self.permit(Direction::Outbound, protocol, &peer)?;
+        let quic = self.quic.connect_from(early, &peer, rtt, protocol.as_bytes(), Liveness::WATCHED).await;
+        in_use.set_reusable(matches!(quic, Ok(_) | Err(QuicError::ProtocolNotAccepted)));
+        self.connection(Direction::Outbound, protocol, peer, quic?, in_use)
+    }
+
+    /// Converts a rejection into an error and records a failed path search for [`Node::explain`].
+    ///
+    /// [`Node::explain`]: crate::Node::explain
+    fn not_met(&self, word: &str, refusal: Refusal) -> ConnectError {
+        if let Some(peer) = self.shared.find_peer(word).filter(|_| refusal.code == Code::NoPath) {
+            self.note_meeting(peer.id, Outcome::Failed);
+        }
+        ConnectError::Refused(refusal)
+    }
+
+    fn note_meeting(&self, peer: NodeId, outcome: Outcome) {
+        self.shared.with_connect_history(|history| history.note(Instant::now(), peer, outcome));
+    }
+
+    /// Returns the peer's permit, or an error if it does not allow this connection.
+    fn permit(
+        &self,
+        direction: Direction,
+        protocol: &str,
+        peer: &NodeId,
+    ) -> Result<watch::Receiver<Permit>, ConnectError> {
+        let permit = self.shared.permit(peer).ok_or(QuicError::NoPath)?;
+        if !allows(&permit.borrow(), direction, protocol) {
+            let detail = format!("the access rules do not allow {protocol} connections to this peer");
+            return Err(ConnectError::Refused(Refusal::new(Code::AccessDenied).detail(detail)));
+        }
+        Ok(permit)
+    }
+
+    /// Wraps an established QUIC connection and starts its supervisor.
+    pub(super) fn connection(
+        &self,
+        direction: Direction,
+        protocol: &str,
+        peer: NodeId,
+        quic: quinn::Connection,
+        in_use: Arc<PeerUse>,
+    ) -> Result<Connection, ConnectError> {
+        let path = self.shared.last_path(&peer).ok_or(QuicError::NoPath)?;
+        let rate_limited = self.shared.rate_limited(&peer).ok_or(QuicError::NoPath)?;
+        let permit =
+            self.permit(direction, protocol, &peer).inspect_err(|_| quic.close(CLOSE_LOST, NOT_PERMITTED))?;
+        let identity = self.shared.identity(&peer).unwrap_or_default();
+        let state =
+            Arc::new(State::new(Arc::clone(&self.connections), peer, identity, permit, protocol, quic));
+
+        let is_dialed = protocol.starts_with(STREAM_PREFIX);
+        let stream_use = if is_dialed { StreamUse::Single } else { StreamUse::Shared };
+        let datagrams = Arc::clone(&state.incoming.backlog);
+        let tuning = self.quic.reserve_window(peer, Arc::clone(&state.quic), datagrams, stream_use)?;
+        let lost = self.quic.lost(peer, Arc::clone(&state.quic));
+        let lost = Box::pin(async move {
+            tokio::select! {
+                reason = lost => reason,
+                never = tuning => match never {},
+            }
+        });
+
+        self.tasks
+            .spawn("connection", Supervisor { state: Arc::clone(&state), path: in_use, direction }.run(lost));
+        Ok(Connection::new(self.id, state, path, rate_limited, Arc::clone(self.quic.paths())))
+    }
+}
+
+pub(super) fn describe(span: &Span, protocol: &str, connection: &Connection) {
+    span.set("meetpoint.peer", connection.peer_name());
+    span.set("meetpoint.protocol", protocol);
+    span.set("meetpoint.path", connection.path().borrow().kind.as_str());
+}
+
+/// Waits until the peer with the given name or ID goes offline. Never returns if the event stream
+/// ends first.
+async fn departure(mut events: Events, name_or_id: &str) {
+    let mut id = None;
+    while let Some(event) = events.next().await {
+        match event {
+            Event::PeerJoined(peer) if means_node(name_or_id, &peer.id, &peer.name) => id = Some(peer.id),
+            Event::PeerLeft(left) if id == Some(left) => return,
+            _ => {}
+        }
+    }
+    pending::<()>().await;
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+    use crate::{NodeKey, Peer};
+
+    #[test]
+    fn only_the_wanted_peer_counts_as_departed() {
+        let (shared, _) = Shared::new();
+        let [bob, carol] = ["bob", "carol"].map(|name| {
+            let id = NodeKey::ephemeral().unwrap().id();
+            shared.publish(Event::PeerJoined(Peer {
+                id,
+                name: name.to_owned(),
+                class: None,
+                relayed: false,
+            }));
+            id
+        });
+        let wanted = [("BOB".to_owned(), true), (bob.to_string(), true), (carol.to_string(), false)];
+        let readers = wanted.map(|(peer, has_left)| (shared.subscribe(), peer, has_left));
+        shared.publish(Event::PeerLeft(bob));
+        for (events, peer, has_left) in readers {
+            assert_eq!(departure(events, &peer).now_or_never().is_some(), has_left, "{peer}");
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! The argument type that selects a peer.
+
+use meetpoint_proto::NodeId;
+
+use super::event::Peer;
+
+/// Identifies a peer by name or by ID.
+///
+/// You rarely need to use this type directly. Methods such as [`Node::connect`] accept anything
+/// that converts into it: a string that contains a name or an ID, a [`NodeId`], or a reference to a
+/// [`Peer`] or a [`RoomMember`].
+///
+/// # Examples
+///
+/// ```no_run
+/// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// let by_name = node.connect("bob").await?;
+/// let by_id = node.connect(by_name.peer()).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [`Node::connect`]: crate::Node::connect
+/// [`RoomMember`]: crate::RoomMember
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PeerRef(pub(crate) String);
+
+impl From<&str> for PeerRef {
+    fn from(text: &str) -> Self {
+        Self(text.to_owned())
+    }
+}
+
+impl From<String> for PeerRef {
+    fn from(text: String) -> Self {
+        Self(text)
+    }
+}
+
+impl From<&String> for PeerRef {
+    fn from(text: &String) -> Self {
+        Self(text.clone())
+    }
+}
+
+impl From<NodeId> for PeerRef {
+    fn from(id: NodeId) -> Self {
+        Self(id.to_string())
+    }
+}
+
+impl From<&Peer> for PeerRef {
+    fn from(peer: &Peer) -> Self {
+        peer.id.into()
+    }
+}
