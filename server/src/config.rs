@@ -127,6 +127,7 @@ impl ServeArgs {
             open_join: self.access.open_join,
             foreign_clusters: self.access.foreign_clusters,
             foreign_network_type: ClusterNetwork::Dynamic,
+            simulates_public_seed: false,
             admin_token,
             viewer_token,
             tls,

@@ -136,8 +136,9 @@ pub(crate) fn validate(
     for resolved in seeds {
         let is_own = own.is_some_and(|own| own.seed == resolved.seed);
         let declared = if is_own { config.node_network_type } else { None };
-        let facts =
+        let mut facts =
             rules::seed_check(declared, class(&resolved.ips)).map_err(|code| seed_error(resolved, code))?;
+        facts.public |= is_own && config.simulates_public_seed;
         judged.push((resolved, facts, declared));
     }
 

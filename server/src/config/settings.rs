@@ -68,6 +68,10 @@ pub struct ServeConfig {
     pub foreign_clusters: Vec<ForeignCluster>,
     /// The type that they are served as: DYNAMIC, unless a program that embeds the server knows it.
     pub foreign_network_type: ClusterNetwork,
+    /// Treats this server's own seed as public regardless of its address. Nodes only use the relay
+    /// in public clusters, so a test server needs this to relay on loopback. No flag sets it.
+    #[doc(hidden)]
+    pub simulates_public_seed: bool,
     /// The admin token given.
     pub admin_token: Option<GivenToken>,
     /// The viewer token given.

@@ -141,9 +141,14 @@ impl Allocations {
 
     /// The pairs through allocations by which a peer's candidate can be reached.
     pub(super) fn pairs(&self, remote: SocketAddr) -> impl Iterator<Item = CandidatePair> + '_ {
-        let is_public = addr::classify(remote.ip()) == AddressClass::Public;
+        let is_routable = match addr::classify(remote.ip()) {
+            AddressClass::Public => true,
+            // A test server's relay forwards between its own loopback addresses.
+            AddressClass::Loopback => self.is_relay(remote),
+            AddressClass::Private | AddressClass::Special => false,
+        };
         let reaches = move |allocation: &Allocation| {
-            is_public && !allocation.is_retiring && allocation.reaches[usize::from(remote.is_ipv6())]
+            is_routable && !allocation.is_retiring && allocation.reaches[usize::from(remote.is_ipv6())]
         };
         let reaching = self.granted.iter().filter(move |(_, allocation)| reaches(allocation));
         reaching.map(move |(id, _)| CandidatePair { base: Base::Relay(*id), remote })
