@@ -39,6 +39,11 @@ Root-Is-Purelib: false
 Tag: {tag}
 """
 
+ENTRY_POINTS = """\
+[pytest11]
+meetpoint = meetpoint.pytest_plugin
+"""
+
 
 def build_library() -> Path:
     """The native part, built as the program that is handed out."""
@@ -71,6 +76,7 @@ def build(directory: Path, library: Path, platform_tag: Optional[str] = None) ->
     files["meetpoint/_native" + (".pyd" if library.suffix == ".dll" else ".abi3.so")] = native
     files[f"{about}/METADATA"] = METADATA.format(version=version).encode()
     files[f"{about}/WHEEL"] = WHEEL.format(tag=tag).encode()
+    files[f"{about}/entry_points.txt"] = ENTRY_POINTS.encode()
     for name in ("LICENSE-APACHE", "LICENSE-MIT"):
         files[f"{about}/licenses/{name}"] = (ROOT / name).read_bytes()
     record = [f"{name},{digest(data)},{len(data)}" for name, data in files.items()]
