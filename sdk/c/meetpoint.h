@@ -12,7 +12,8 @@
  * matching `_free` function exactly once. Freeing NULL has no effect.
  *
  * Handles can be freed in any order. A stream keeps its connection open. When a node is freed,
- * its connections finish sending any data that was already written, and then close.
+ * its connections finish sending any data that was already written, and then close. However, a
+ * `meetpoint_stream` or an open `meetpoint_listener` keeps its node running.
  *
  * The library copies its arguments and does not retain pointers, except for the callback and
  * context given to meetpoint_node_start_with_pass(). It may overwrite the whole of an output
@@ -21,8 +22,8 @@
  * THREAD SAFETY
  *
  * All functions can be called from any thread, and several threads can use the same handle
- * concurrently. However, the `_free` function must be the last call on a handle. Operations on a
- * stream run one at a time, in the order in which they were called.
+ * concurrently. However, the `_free` function must be the last call on a handle. Operations on
+ * one direction of a stream run one at a time, in the order in which they were called.
  *
  * After fork(), the child can only use the library if the parent had not used it before the
  * fork.
@@ -65,11 +66,47 @@ typedef enum meetpoint_status {
     MEETPOINT_STREAM = 10,
     /* An internal error occurred, which indicates a bug in the library. */
     MEETPOINT_INTERNAL = 11,
-    /* The timeout set by meetpoint_set_timeout() expired. */
+    /* The timeout set by meetpoint_set_timeout(), or that of meetpoint_node_dial(), expired. */
     MEETPOINT_TIMEOUT = 12
 } meetpoint_status;
 
+/* Why a connection or a stream closed. Future versions may add values. */
+typedef enum meetpoint_close_reason {
+    /* It is still open, or the error has a different cause. */
+    MEETPOINT_REASON_NONE = 0,
+    /* This application closed it. */
+    MEETPOINT_REASON_CLOSED = 1,
+    /* This node shut down. */
+    MEETPOINT_REASON_NODE_ENDED = 2,
+    /* The peer's application closed it. See meetpoint_connection_peer_close(). */
+    MEETPOINT_REASON_CLOSED_BY_PEER = 3,
+    /* The peer's node shut down. */
+    MEETPOINT_REASON_PEER_LEFT = 4,
+    /* A new process has taken the peer's place. */
+    MEETPOINT_REASON_PEER_RESTARTED = 5,
+    /* The peer was removed from the cluster. */
+    MEETPOINT_REASON_PEER_REMOVED = 6,
+    /* The peer has no capacity for another connection. */
+    MEETPOINT_REASON_PEER_BUSY = 7,
+    /* The peer's application did not accept the connection. */
+    MEETPOINT_REASON_NOT_ACCEPTED = 8,
+    /* All network paths to the peer were lost. */
+    MEETPOINT_REASON_PATH_LOST = 9,
+    /* One side stopped responding, or lingering timed out. */
+    MEETPOINT_REASON_TIMED_OUT = 10,
+    /* The access rules no longer allow the connection. */
+    MEETPOINT_REASON_ACCESS_REVOKED = 11,
+    /* This node was removed from the cluster. */
+    MEETPOINT_REASON_REMOVED = 12,
+    /* One side violated the protocol. */
+    MEETPOINT_REASON_PROTOCOL_VIOLATION = 13,
+    /* The peer has no record of the connection, usually because it gave up during an outage. */
+    MEETPOINT_REASON_RESET = 14
+} meetpoint_close_reason;
+
 typedef struct meetpoint_node meetpoint_node;
+typedef struct meetpoint_listener meetpoint_listener;
+typedef struct meetpoint_stream meetpoint_stream;
 typedef struct meetpoint_connection meetpoint_connection;
 typedef struct meetpoint_send meetpoint_send;
 typedef struct meetpoint_recv meetpoint_recv;
@@ -85,11 +122,26 @@ const char *meetpoint_error_text(void);
  * the error has no code. The result is valid until the next error on this thread. */
 const char *meetpoint_error_code(void);
 
+/* If the last error on this thread was caused by a closed connection, returns why it closed. */
+meetpoint_close_reason meetpoint_error_close_reason(void);
+
+/* Returns 1 if the last error on this thread is transient, and 0 otherwise. After a transient
+ * error, trying again later may succeed, on a new connection if the old one has closed. */
+int meetpoint_error_is_transient(void);
+
+/* Returns the stable name of a reason as a static string, such as "peer_left". Returns NULL for
+ * MEETPOINT_REASON_NONE and for unknown values. */
+const char *meetpoint_close_reason_name(meetpoint_close_reason reason);
+
+/* Returns 1 if connecting again may succeed after a close for this reason, and 0 otherwise. */
+int meetpoint_close_reason_is_transient(meetpoint_close_reason reason);
+
 /* Sets the timeout for all subsequent blocking calls on this thread. The default is 0, which
  * means no timeout.
  *
  * A timeout never loses incoming data, so you can retry a call that fails with
- * MEETPOINT_TIMEOUT. Do not retry meetpoint_send_write(), because it still sends its data. */
+ * MEETPOINT_TIMEOUT. Do not retry meetpoint_stream_write() or meetpoint_send_write(), because
+ * they still send their data. */
 void meetpoint_set_timeout(uint32_t milliseconds);
 
 /* ---- Nodes ---- */
@@ -109,10 +161,13 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  * - Identity: `key`, `key_file`, `membership`
  * - Description: `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE)
  * - Network: `node_addr` (IP:PORT), `udp_addr` (IP:PORT), `network_type`, `expect_network`
- * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`
+ * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`, `queue_connections`
  * - Durations in seconds: `start_timeout`, `give_up_after`, `path_loss_timeout`, `linger`,
  *   `datagram_max_age`, `detours`
  * - Sizes in bytes: `receive_budget`, `receive_budget_per_peer`
+ * - Concurrent streams that a peer can open on one connection: `max_streams`
+ * - Names to register before peers can see the node: `listen` (a service), `protocol`. Get their
+ *   handles with meetpoint_node_listen() and meetpoint_node_protocol().
  *
  * To specify multiple values for a setting such as `server` or `metadata`, repeat its name. */
 meetpoint_status meetpoint_node_start(const char *const settings[], meetpoint_node **node);
@@ -133,8 +188,8 @@ typedef int (*meetpoint_fetch_pass)(void *context, const char *node_id, char *pa
  * that the current pass does not grant.
  *
  * `context` must remain valid until this function fails, or until the node and all of its
- * protocols have been freed. In both cases, the library first waits for any running call of
- * `fetch` to return. */
+ * protocols, listeners and `meetpoint_stream` handles have been freed. In both cases, the library
+ * first waits for any running call of `fetch` to return. */
 meetpoint_status meetpoint_node_start_with_pass(const char *const settings[], meetpoint_fetch_pass fetch, void *context,
                                                 meetpoint_node **node);
 
@@ -166,7 +221,10 @@ meetpoint_status meetpoint_node_connect(const meetpoint_node *node, const char *
 meetpoint_status meetpoint_node_connect_when_present(const meetpoint_node *node, const char *peer,
                                                      meetpoint_connection **connection);
 
-/* Blocks until a peer connects. Returns MEETPOINT_NODE_ENDED if the node has shut down. */
+/* Blocks until a peer connects. Returns MEETPOINT_NODE_ENDED if the node has shut down.
+ *
+ * A node that has never called this function starts rejecting connections 10 seconds after the
+ * first one arrives or after it first listens. To make them wait, set `queue_connections`. */
 meetpoint_status meetpoint_node_accept(const meetpoint_node *node, meetpoint_connection **connection);
 
 /* Notifies the node of a network change reported by the operating system. The node immediately
@@ -183,9 +241,9 @@ meetpoint_status meetpoint_node_resume(const meetpoint_node *node);
 
 /* Leaves the cluster gracefully.
  *
- * Blocks for up to `linger` until peers have acknowledged all written data, and then closes all
- * connections and notifies the server. Calls that are blocked on this node in other threads
- * return an error.
+ * Blocks until peers have acknowledged all written data or stop making progress (see `linger` to
+ * limit the wait), and then closes all connections and notifies the server. Calls that are blocked
+ * on this node in other threads return an error.
  *
  * Except on Windows, exit() does this automatically for every node that is still running. */
 meetpoint_status meetpoint_node_leave(const meetpoint_node *node);
@@ -196,8 +254,65 @@ meetpoint_status meetpoint_node_leave(const meetpoint_node *node);
 meetpoint_status meetpoint_node_check_delivery(const meetpoint_node *node);
 
 /* Frees the node. If the node has not left the cluster, it shuts down without notifying the
- * server. Like meetpoint_node_leave(), this blocks while connections send their remaining data. */
+ * server. Like meetpoint_node_leave(), this blocks while connections send their remaining data.
+ * If listeners or `meetpoint_stream` handles still exist, this happens when the last is freed. */
 void meetpoint_node_free(meetpoint_node *node);
+
+/* ---- TCP-like streams ---- */
+
+/* Starts listening for streams to a service. The name takes the place of a TCP port, and must be
+ * 1 to 200 bytes long. Returns MEETPOINT_ARGUMENT if the service already has a listener. */
+meetpoint_status meetpoint_node_listen(const meetpoint_node *node, const char *service, meetpoint_listener **listener);
+
+/* Blocks until a peer dials the service. Returns MEETPOINT_NODE_ENDED if the listener is closed or
+ * the node has shut down. */
+meetpoint_status meetpoint_listener_accept(const meetpoint_listener *listener, meetpoint_stream **stream);
+
+/* Stops the service. Calls that are blocked on this listener in other threads return an error.
+ * Streams that have already been accepted stay open. */
+meetpoint_status meetpoint_listener_close(const meetpoint_listener *listener);
+
+/* Frees the handle, and closes the listener if it is still open. */
+void meetpoint_listener_free(meetpoint_listener *listener);
+
+/* Opens a stream to a service on an online peer, which is specified by name or ID. Either side can
+ * send first. Blocks until the stream is open, and times out after 30 seconds.
+ *
+ * Returns MEETPOINT_REFUSED if the peer is offline or unreachable or access is denied, and
+ * MEETPOINT_PROTOCOL_NOT_ACCEPTED if the peer is not listening for the service. */
+meetpoint_status meetpoint_node_dial(const meetpoint_node *node, const char *peer, const char *service,
+                                     meetpoint_stream **stream);
+
+/* Like meetpoint_node_dial(), but if the peer is offline, blocks until it joins. */
+meetpoint_status meetpoint_node_dial_when_present(const meetpoint_node *node, const char *peer, const char *service,
+                                                  meetpoint_stream **stream);
+
+/* Blocks until data is available, and reads up to `size` bytes. Sets `*length` to the number of
+ * bytes read, or to 0 at the end of the stream. Another thread can write concurrently. */
+meetpoint_status meetpoint_stream_read(const meetpoint_stream *stream, void *buffer, size_t size, size_t *length);
+
+/* Writes all of `data`, blocking until the stream has accepted it. If the call returns
+ * MEETPOINT_TIMEOUT, the data is still sent in full, so do not write it again. To continue
+ * waiting for it, write 0 bytes. */
+meetpoint_status meetpoint_stream_write(const meetpoint_stream *stream, const void *data, size_t length);
+
+/* Closes the sending direction, like shutdown(SHUT_WR). You can continue to read. Blocks until
+ * pending writes have completed. */
+meetpoint_status meetpoint_stream_shutdown(const meetpoint_stream *stream);
+
+/* Closes both directions immediately and discards unsent data, like a TCP reset. The peer gets an
+ * error, and so do calls that are blocked on this stream in other threads. */
+meetpoint_status meetpoint_stream_abort(const meetpoint_stream *stream);
+
+/* Returns the stream's connection, which provides the peer's identity and the path, or NULL if
+ * `stream` is NULL. The stream owns it, so do not free it, or open or accept streams on it. */
+const meetpoint_connection *meetpoint_stream_connection(const meetpoint_stream *stream);
+
+/* Returns why the stream closed, or MEETPOINT_REASON_NONE if it is open or `stream` is NULL. */
+meetpoint_close_reason meetpoint_stream_close_reason(const meetpoint_stream *stream);
+
+/* Frees the handle and closes the stream. Data that was already written is still delivered. */
+void meetpoint_stream_free(meetpoint_stream *stream);
 
 /* ---- Rooms ---- */
 
@@ -302,6 +417,13 @@ size_t meetpoint_connection_max_datagram_size(const meetpoint_connection *connec
  *
  * Data that is still in flight may be lost. To avoid this, call meetpoint_send_stopped() first. */
 meetpoint_status meetpoint_connection_close(const meetpoint_connection *connection, uint32_t code, const char *reason);
+
+/* Returns why the connection closed, or MEETPOINT_REASON_NONE if it is open or NULL. */
+meetpoint_close_reason meetpoint_connection_close_reason(const meetpoint_connection *connection);
+
+/* If the close reason is MEETPOINT_REASON_CLOSED_BY_PEER, returns the peer's message and writes
+ * its code to `code`, which may be NULL. Otherwise, returns NULL. */
+const char *meetpoint_connection_peer_close(const meetpoint_connection *connection, uint64_t *code);
 
 /* Frees the handle. The connection closes once all of its streams have been freed and the peer
  * has acknowledged all written data. */

@@ -8,6 +8,7 @@ use std::sync::{Arc, Condvar, LazyLock, Mutex, PoisonError};
 use meetpoint::Node;
 use tokio_util::sync::CancellationToken;
 
+use crate::backlog::Backlog;
 use crate::runtime::runtime;
 
 static EXITING: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::new);
@@ -16,8 +17,17 @@ static EXITING: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::n
 static RUNNING: Mutex<usize> = Mutex::new(0);
 static ENDED: Condvar = Condvar::new();
 
+/// Who started a node, and therefore decides how long it runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Owner {
+    /// The node shuts down when its last endpoint is dropped.
+    Endpoint,
+    /// The node may outlive its endpoints, as the node of a cluster member does.
+    Other,
+}
+
 /// Lets a node leave in [`leave_all`], without keeping it alive.
-pub(crate) fn register(node: &Arc<Node>) {
+pub(crate) fn register(node: &Arc<Node>, backlog: Backlog, owner: Owner) {
     *RUNNING.lock().unwrap_or_else(PoisonError::into_inner) += 1;
     let mut events = node.events();
     let ended = node.ended();
@@ -26,10 +36,11 @@ pub(crate) fn register(node: &Arc<Node>) {
         if EXITING.run_until_cancelled(ended).await.is_none()
             && let Some(node) = node.upgrade()
         {
+            backlog.flush().await;
             node.leave().await;
         }
         // The events of a dropped node end after it has lingered.
-        while events.next().await.is_some() {}
+        while owner == Owner::Endpoint && events.next().await.is_some() {}
         *RUNNING.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
         ENDED.notify_all();
     });

@@ -4,10 +4,13 @@
 //! between failures.
 
 use std::any::Any;
+use std::error::Error;
 use std::fmt::Display;
+use std::io;
 
 use meetpoint::{
-    Code, ConnectError, ConnectionError, HandshakeError, ProtocolError, Refusal, RoomError, StartError,
+    CloseReason, Code, ConnectError, ConnectionError, HandshakeError, ProtocolError, Refusal, RoomError,
+    StartError,
 };
 use quinn::{ClosedStream, ReadError, SendDatagramError, StoppedError, WriteError};
 
@@ -49,12 +52,25 @@ pub struct Failure {
     pub code: Option<Code>,
     /// The SDK's message, which says what is wrong and what to do.
     pub text: String,
+    /// Why the connection closed, if that caused the error.
+    pub close_reason: Option<CloseReason>,
+    /// Whether trying again later, on a new connection if necessary, may succeed.
+    pub is_transient: bool,
+    /// The equivalent socket error, for errors of `dial`, `listen` and their streams.
+    pub io_kind: Option<io::ErrorKind>,
 }
 
 impl Failure {
     /// An error without a code.
     pub fn new(kind: Kind, text: impl Display) -> Self {
-        Self { kind, code: None, text: text.to_string() }
+        Self {
+            kind,
+            code: None,
+            text: text.to_string(),
+            close_reason: None,
+            is_transient: kind == Kind::Timeout,
+            io_kind: None,
+        }
     }
 
     /// The error for a caught panic.
@@ -64,17 +80,56 @@ impl Failure {
         Self::new(Kind::Internal, format_args!("internal error in the Meetpoint library: {text}"))
     }
 
-    /// Adds the reason for which this side has closed the connection, if that is the error.
-    pub(crate) fn on(mut self, connection: &meetpoint::Connection) -> Self {
-        let reason = connection.local_close_reason().filter(|reason| !reason.is_empty());
-        if let (Kind::Connection, Some(reason)) = (self.kind, reason) {
-            self.text = format!("{}: {reason}", self.text);
+    /// Converts the error of an operation on `connection`, which knows best why it has closed.
+    pub fn on(error: impl Into<Self>, connection: &meetpoint::Connection) -> Self {
+        let mut failure = error.into();
+        // The errors of byte streams are already complete.
+        if failure.kind != Kind::Connection || failure.io_kind.is_some() {
+            return failure;
         }
-        self
+        let Some(reason) = connection.reason() else { return failure };
+
+        let detail = match (connection.local_close_reason(), &reason) {
+            (Some(local), _) => local.to_owned(),
+            (None, CloseReason::ClosedByPeer { message, .. }) => message.clone(),
+            (None, reason) => reason.to_string(),
+        };
+        if !failure.text.contains(&detail) {
+            failure.text = format!("{}: {detail}", failure.text);
+        }
+
+        Self { is_transient: reason.is_transient(), close_reason: Some(reason), ..failure }
     }
 
-    fn refused(kind: Kind, refusal: &Refusal, text: impl Display) -> Self {
-        Self { code: Some(refusal.code), ..Self::new(kind, text) }
+    /// Converts an error of `dial`, `listen` or `accept`.
+    pub(crate) fn of_service(error: io::Error) -> Self {
+        let io_kind = Some(error.kind());
+        let failure = match error.downcast::<ConnectError>() {
+            Ok(error) => error.into(),
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => {
+                Self::classified(Kind::NodeEnded, &error)
+            }
+            Err(error) => Self::new(Kind::Argument, error),
+        };
+        Self { io_kind, ..failure }
+    }
+
+    /// Converts an error from reading or writing a byte stream.
+    pub(crate) fn of_stream(error: &io::Error) -> Self {
+        let kind = if CloseReason::of(error).is_some() { Kind::Connection } else { Kind::Stream };
+        Self { io_kind: Some(error.kind()), ..Self::classified(kind, error) }
+    }
+
+    fn classified(kind: Kind, error: &(dyn Error + 'static)) -> Self {
+        Self {
+            close_reason: CloseReason::of(error),
+            is_transient: meetpoint::is_transient(error),
+            ..Self::new(kind, error)
+        }
+    }
+
+    fn refused(kind: Kind, refusal: &Refusal, error: &(dyn Error + 'static)) -> Self {
+        Self { code: Some(refusal.code), ..Self::classified(kind, error) }
     }
 }
 
@@ -85,7 +140,7 @@ impl From<StartError> for Failure {
             StartError::NoServer { .. } | StartError::NoPass { .. } => Kind::NoServer,
             _ => Kind::Start,
         };
-        Self::new(kind, error)
+        Self::classified(kind, &error)
     }
 }
 
@@ -95,9 +150,10 @@ impl From<ConnectError> for Failure {
             ConnectError::Refused(refusal) => return Self::refused(Kind::Refused, refusal, &error),
             ConnectError::Handshake(HandshakeError::ProtocolNotAccepted) => Kind::ProtocolNotAccepted,
             ConnectError::Handshake(_) => Kind::Handshake,
+            ConnectError::TimedOut(_) => Kind::Timeout,
             _ => Kind::NodeEnded,
         };
-        Self::new(kind, error)
+        Self::classified(kind, &error)
     }
 }
 
@@ -113,7 +169,7 @@ impl From<RoomError> for Failure {
 
 impl From<ConnectionError> for Failure {
     fn from(error: ConnectionError) -> Self {
-        Self::new(Kind::Connection, error)
+        Self::classified(Kind::Connection, &error)
     }
 }
 

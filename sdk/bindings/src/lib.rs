@@ -1,6 +1,7 @@
 //! Code shared by the SDK's language bindings.
 //!
 //! * [`Endpoint`] opens and accepts connections for a node or one of its protocols.
+//! * [`ByteStream`] and [`Listener`] are the TCP-like streams of `dial` and `listen`.
 //! * [`Failure`] represents any SDK error as a [`Kind`], a stable code and a message.
 //! * [`builder`] configures a node from name-value pairs.
 //! * [`Sender`] and [`Receiver`] are stream halves that can be shared between threads or tasks.
@@ -11,19 +12,26 @@
 //!
 //! Language-specific code does not belong in this crate.
 
+mod backlog;
+mod byte_stream;
+mod close_reason;
 mod endpoint;
 mod exit;
 mod failure;
+mod listener;
 mod log;
 mod room;
 mod runtime;
 mod settings;
 mod streams;
 
+pub use byte_stream::ByteStream;
+pub use close_reason::CLOSE_REASONS;
 pub use endpoint::Endpoint;
 pub use exit::leave_all;
 pub use failure::{Failure, Kind};
+pub use listener::Listener;
 pub use room::Room;
 pub use runtime::runtime;
 pub use settings::{builder, new_key};
-pub use streams::{Receiver, Sender};
+pub use streams::{Receiver, SendHalf, Sender};

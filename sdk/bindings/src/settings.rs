@@ -30,6 +30,12 @@ pub fn new_key() -> Result<String, Failure> {
     NodeKey::ephemeral().map(|key| key.to_pem()).map_err(|error| wrong("key", error))
 }
 
+/// Returns the `linger` setting, which the bindings also apply to their own write queues.
+pub(crate) fn linger(settings: &[(&str, &str)]) -> Result<Option<Duration>, Failure> {
+    let setting = settings.iter().rfind(|(name, _)| *name == "linger");
+    setting.map(|(name, value)| seconds(name, value)).transpose()
+}
+
 fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
     Ok(match name {
         "server" => builder.server(value),
@@ -65,6 +71,10 @@ fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
         "receive_budget_per_peer" => builder.receive_budget_per_peer(read(name, value)?),
         "datagram_max_age" => builder.datagram_max_age(seconds(name, value)?),
         "detours" => builder.detours(seconds(name, value)?),
+        "listen" => builder.listen(value),
+        "protocol" => builder.protocol(value),
+        "max_streams" => builder.max_streams(read(name, value)?),
+        "queue_connections" => builder.queue_connections(read(name, value)?),
         _ => return Err(Failure::new(Kind::Argument, format_args!("unknown setting {name:?}"))),
     })
 }

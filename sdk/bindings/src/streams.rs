@@ -11,72 +11,118 @@ use quinn::{ReadError, VarInt, WriteError};
 use tokio::sync::oneshot::error::RecvError;
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
+use crate::backlog::Backlog;
 use crate::failure::{Failure, Kind};
 
 /// The maximum number of chunks of a stream that one read copies.
 const MAX_CHUNKS_PER_READ: usize = 50;
 
+/// A stream half that a [`Sender`] can write to.
+pub trait SendHalf: Send + 'static {
+    /// Writes all of `data`.
+    fn send(&mut self, data: Bytes) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// Signals that no more data follows, without waiting for the peer.
+    fn send_eof(&mut self) -> Result<(), Failure>;
+}
+
+impl SendHalf for SendStream {
+    async fn send(&mut self, data: Bytes) -> Result<(), Failure> {
+        Ok(self.write_chunk(data).await?)
+    }
+
+    fn send_eof(&mut self) -> Result<(), Failure> {
+        Ok(self.finish()?)
+    }
+}
+
 /// An operation for the task of a sending half, which runs them in order.
-enum Operation {
-    Write(Bytes, oneshot::Sender<Result<(), WriteError>>),
+enum Operation<H> {
+    Write(Bytes, oneshot::Sender<Result<(), Failure>>),
+    Finish(oneshot::Sender<Result<(), Failure>>),
     /// An operation that does not wait.
-    Call(Box<dyn FnOnce(&mut SendStream) + Send>),
+    Call(Box<dyn FnOnce(&mut H) + Send>),
 }
 
 /// The task holds the stream only for an operation. So dropping an idle [`Sender`] finishes it at once, before a `leave` that follows.
-type Order = (Arc<Mutex<SendStream>>, Operation);
+type Order<H> = (Arc<Mutex<H>>, Operation<H>, Option<TaskTrackerToken>);
 
 /// The sending half of a stream. It ends regularly once it is dropped and everything is sent.
 ///
 /// The operations run in the order of the calls, also if their futures are dropped or never polled. So a caller that is
 /// cancelled does not leave half a message.
-#[derive(Debug, Clone)]
-pub struct Sender {
-    stream: Arc<Mutex<SendStream>>,
+#[derive(Debug)]
+pub struct Sender<H = SendStream> {
+    stream: Arc<Mutex<H>>,
     connection: Connection,
-    orders: mpsc::UnboundedSender<Order>,
+    orders: mpsc::UnboundedSender<Order<H>>,
     given_up: CancellationToken,
+    backlog: Option<Backlog>,
 }
 
-impl Sender {
+impl<H: SendHalf> Sender<H> {
     /// Wraps a stream of this connection. Must be called within the runtime.
     #[must_use]
-    pub fn new(stream: SendStream, connection: &Connection) -> Self {
+    pub fn new(stream: H, connection: &Connection) -> Self {
+        Self::with_backlog(stream, connection, None)
+    }
+
+    /// Like [`Sender::new`], but a flush of `backlog` waits for this sender's operations.
+    pub(crate) fn with_backlog(stream: H, connection: &Connection, backlog: Option<Backlog>) -> Self {
         // The queue is bounded in effect, because callers wait until their data is written.
         let (orders, queue) = mpsc::unbounded_channel();
         let given_up = CancellationToken::new();
         tokio::spawn(send(queue, given_up.clone()));
-        Self { stream: Arc::new(Mutex::new(stream)), connection: connection.clone(), orders, given_up }
+        Self {
+            stream: Arc::new(Mutex::new(stream)),
+            connection: connection.clone(),
+            orders,
+            given_up,
+            backlog,
+        }
     }
 
     /// Sends `data`, and waits until the stream has taken all of it.
     ///
     /// # Errors
     /// [`Kind::Stream`] or [`Kind::Connection`]; a part may have been sent.
-    pub fn write(&self, data: Bytes) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
+    pub fn write(&self, data: Bytes) -> impl Future<Output = Result<(), Failure>> + Send + use<H> {
         let (done, written) = oneshot::channel();
-        let _ = self.orders.send((Arc::clone(&self.stream), Operation::Write(data, done)));
+        self.enqueue(Operation::Write(data, done));
         let connection = self.connection.clone();
-        async move { written.await?.map_err(|error| Failure::from(error).on(&connection)) }
+        async move { written.await?.map_err(|error| Failure::on(error, &connection)) }
     }
 
     /// Ends the stream after what was written.
     ///
     /// # Errors
     /// [`Kind::Stream`] if it has ended before.
-    pub fn finish(&self) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
-        let finished = self.call(SendStream::finish);
-        async { Ok(finished.await??) }
+    pub fn finish(&self) -> impl Future<Output = Result<(), Failure>> + Send + use<H> {
+        let (done, finished) = oneshot::channel();
+        self.enqueue(Operation::Finish(done));
+        async { finished.await? }
     }
 
+    fn enqueue(&self, operation: Operation<H>) {
+        let tracked = self.backlog.as_ref().and_then(Backlog::track);
+        let _ = self.orders.send((Arc::clone(&self.stream), operation, tracked));
+    }
+}
+
+impl Sender {
     /// Waits until the peer has received everything, after [`Sender::finish`].
     ///
     /// # Errors
     /// [`Kind::Stream`] if the peer reads no more, [`Kind::Connection`] if it is not known what it has received.
     pub fn stopped(&self) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
         let stopped = self.call(|stream| stream.stopped());
-        async { stopped.await?.await?.map_or(Ok(()), |code| Err(WriteError::Stopped(code).into())) }
+        let connection = self.connection.clone();
+        async move {
+            let code = stopped.await?.await.map_err(|error| Failure::on(error, &connection))?;
+            code.map_or(Ok(()), |code| Err(WriteError::Stopped(code).into()))
+        }
     }
 
     /// Gives the stream up: what was not sent yet is dropped, and the peer's reader gets the code as an error.
@@ -95,7 +141,7 @@ impl Sender {
     ) -> oneshot::Receiver<T> {
         let (done, result) = oneshot::channel();
         let call = Box::new(|stream: &mut SendStream| drop(done.send(call(stream))));
-        let _ = self.orders.send((Arc::clone(&self.stream), Operation::Call(call)));
+        self.enqueue(Operation::Call(call));
         result
     }
 }
@@ -107,18 +153,23 @@ impl From<RecvError> for Failure {
     }
 }
 
-async fn send(mut orders: mpsc::UnboundedReceiver<Order>, given_up: CancellationToken) {
-    while let Some((stream, operation)) = orders.recv().await {
+async fn send<H: SendHalf>(mut orders: mpsc::UnboundedReceiver<Order<H>>, given_up: CancellationToken) {
+    while let Some((stream, operation, _tracked)) = orders.recv().await {
         let mut stream = stream.lock_owned().await;
         match operation {
             Operation::Write(data, done) => {
                 let written = tokio::select! {
-                    written = stream.write_chunk(data) => written,
-                    () = given_up.cancelled() => Err(WriteError::ClosedStream),
+                    written = stream.send(data) => written,
+                    () = given_up.cancelled() => Err(WriteError::ClosedStream.into()),
                 };
                 drop(stream);
                 // The caller may have stopped waiting for the result.
                 let _ = done.send(written);
+            }
+            Operation::Finish(done) => {
+                let finished = stream.send_eof();
+                drop(stream);
+                let _ = done.send(finished);
             }
             Operation::Call(call) => call(&mut stream),
         }
@@ -175,7 +226,7 @@ impl Receiver {
             read = read(&mut stream) => read,
             () = self.0.given_up.cancelled() => Err(ReadError::ClosedStream),
         };
-        read.map_err(|error| Failure::from(error).on(&self.0.connection))
+        read.map_err(|error| Failure::on(error, &self.0.connection))
     }
 
     /// Reads no more: the peer's writer gets the code as an error.

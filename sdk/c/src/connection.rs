@@ -2,11 +2,13 @@
 
 use std::ffi::{CString, c_char};
 use std::ptr;
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use meetpoint_bindings::{Failure, Receiver, Sender};
-use sdk::PathKind;
+use sdk::{CloseReason, PathKind};
 
+use crate::close_reason::ReasonNumber;
 use crate::error::{Status, c_text};
 use crate::ffi::{Buffer, Input, Out, Text, enter, free, given, handle, text_or_null};
 use crate::wait::wait;
@@ -21,6 +23,7 @@ pub(crate) struct Connection {
     peer_name: CString,
     peer_owner: Option<CString>,
     peer_tags: Vec<CString>,
+    peer_close_message: OnceLock<CString>,
 }
 
 /// `meetpoint_path`
@@ -37,7 +40,7 @@ impl Connection {
         let (peer, peer_name) = (c_text(connection.peer().to_string()), c_text(connection.peer_name()));
         let peer_owner = connection.peer_owner().map(c_text);
         let peer_tags = connection.peer_tags().iter().map(|tag| c_text(tag.as_str())).collect();
-        Self { connection, peer, peer_name, peer_owner, peer_tags }
+        Self { connection, peer, peer_name, peer_owner, peer_tags, peer_close_message: OnceLock::new() }
     }
 }
 
@@ -100,6 +103,14 @@ extern "C" fn meetpoint_connection_accept_bi(
     enter(|| bi(connection, send, recv, async |connection| connection.accept_bi().await))
 }
 
+/// Waits for an operation on a connection, and adds the close reason to its error.
+fn wait_on<T>(
+    connection: &sdk::Connection,
+    work: impl Future<Output = Result<T, sdk::ConnectionError>>,
+) -> Result<T, Failure> {
+    wait(work).map_err(|failure| Failure::on(failure, connection))
+}
+
 fn bi(
     connection: Option<&Connection>,
     send: Out<'_, *mut Sender>,
@@ -108,7 +119,7 @@ fn bi(
 ) -> Result<(), Failure> {
     let connection = &given(connection, "connection")?.connection;
     let (to_send, to_recv) = (given(send, "send")?, given(recv, "recv")?);
-    let (send, recv) = wait(open(connection))?;
+    let (send, recv) = wait_on(connection, open(connection))?;
     to_send.write(handle(Sender::new(send, connection)));
     to_recv.write(handle(Receiver::new(recv, connection)));
     Ok(())
@@ -121,7 +132,7 @@ extern "C" fn meetpoint_connection_open_uni(
 ) -> Status {
     enter(|| {
         let (connection, out) = (&given(connection, "connection")?.connection, given(send, "send")?);
-        out.write(handle(Sender::new(wait(connection.open_uni())?, connection)));
+        out.write(handle(Sender::new(wait_on(connection, connection.open_uni())?, connection)));
         Ok(())
     })
 }
@@ -133,7 +144,7 @@ extern "C" fn meetpoint_connection_accept_uni(
 ) -> Status {
     enter(|| {
         let (connection, out) = (&given(connection, "connection")?.connection, given(recv, "recv")?);
-        out.write(handle(Receiver::new(wait(connection.accept_uni())?, connection)));
+        out.write(handle(Receiver::new(wait_on(connection, connection.accept_uni())?, connection)));
         Ok(())
     })
 }
@@ -146,7 +157,8 @@ extern "C" fn meetpoint_connection_send_datagram(
 ) -> Status {
     enter(|| {
         let message = Bytes::copy_from_slice(data.read(length)?);
-        Ok(given(connection, "connection")?.connection.send_datagram(message)?)
+        let connection = &given(connection, "connection")?.connection;
+        connection.send_datagram(message).map_err(|error| Failure::on(error, connection))
     })
 }
 
@@ -160,7 +172,7 @@ extern "C" fn meetpoint_connection_read_datagram(
     enter(|| {
         let connection = &given(connection, "connection")?.connection;
         let (buffer, length) = (buffer.clear(size)?, given(length, "length")?);
-        let message = wait(connection.read_datagram())?;
+        let message = wait_on(connection, connection.read_datagram())?;
         let fits = message.len().min(size);
         buffer[..fits].copy_from_slice(&message[..fits]);
         length.write(message.len());
@@ -183,6 +195,27 @@ extern "C" fn meetpoint_connection_close(
         given(connection, "connection")?.connection.close(code, reason.read("reason")?);
         Ok(())
     })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_connection_close_reason(connection: Option<&Connection>) -> ReasonNumber {
+    ReasonNumber::of(connection.and_then(|connection| connection.connection.reason()).as_ref())
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_connection_peer_close(
+    connection: Option<&Connection>,
+    out: Out<'_, u64>,
+) -> *const c_char {
+    let Some(connection) = connection else { return ptr::null() };
+    let Some(CloseReason::ClosedByPeer { code, message }) = connection.connection.reason() else {
+        return ptr::null();
+    };
+
+    if let Some(out) = out {
+        out.write(code);
+    }
+    connection.peer_close_message.get_or_init(|| c_text(message)).as_ptr()
 }
 
 #[unsafe(no_mangle)]

@@ -4,10 +4,12 @@
 //! in thread-local storage.
 
 use std::cell::RefCell;
-use std::ffi::{CString, c_char};
+use std::ffi::{CString, c_char, c_int};
 use std::ptr;
 
 use meetpoint_bindings::{Failure, Kind};
+
+use crate::close_reason::ReasonNumber;
 
 /// `meetpoint_status`. Numbers never change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,11 +62,13 @@ impl From<Kind> for Status {
     }
 }
 
-/// Text and code of a thread's last error.
+/// The details of a thread's last error.
 #[derive(Default)]
 struct Last {
     text: CString,
     code: Option<CString>,
+    close_reason: ReasonNumber,
+    is_transient: bool,
 }
 
 thread_local! {
@@ -74,7 +78,8 @@ thread_local! {
 /// Keeps the error of a call for the calling thread.
 pub(crate) fn keep(failure: Failure) -> Status {
     let code = failure.code.map(|code| c_text(code.as_str()));
-    LAST.set(Last { text: c_text(failure.text), code });
+    let close_reason = ReasonNumber::of(failure.close_reason.as_ref());
+    LAST.set(Last { text: c_text(failure.text), code, close_reason, is_transient: failure.is_transient });
     failure.kind.into()
 }
 
@@ -93,4 +98,14 @@ extern "C" fn meetpoint_error_text() -> *const c_char {
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_error_code() -> *const c_char {
     LAST.with_borrow(|last| last.code.as_ref().map_or(ptr::null(), |code| code.as_ptr()))
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_error_close_reason() -> ReasonNumber {
+    LAST.with_borrow(|last| last.close_reason)
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_error_is_transient() -> c_int {
+    LAST.with_borrow(|last| last.is_transient.into())
 }

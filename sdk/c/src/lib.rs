@@ -10,9 +10,12 @@
 //! The API is blocking by design, and its only callback is the one that fetches passes (JWTs). An
 //! application that needs to wait on several operations at once should use multiple threads.
 
+mod byte_stream;
+mod close_reason;
 mod connection;
 mod error;
 mod ffi;
+mod listener;
 mod node;
 mod passes;
 mod room;

@@ -4,20 +4,20 @@ use std::ffi::{CString, c_char, c_void};
 use std::ptr;
 use std::sync::Arc;
 
-use meetpoint_bindings::{Endpoint, Failure, Kind, builder};
+use meetpoint_bindings::{Endpoint, Failure, Kind};
 
 use crate::connection::Connection;
 use crate::error::{Status, c_text};
 use crate::ffi::{Out, Pairs, Text, enter, free, given, handle, leave_at_exit, text_or_null};
 use crate::passes::{Backend, FetchPass};
-use crate::wait::wait;
+use crate::wait::{wait, wait_for_peer};
 
 /// `meetpoint_node`
 pub(crate) struct Node {
     pub(crate) endpoint: Endpoint,
     id: CString,
     name: CString,
-    backend: Option<Arc<Backend>>,
+    pub(crate) backend: Option<Arc<Backend>>,
 }
 
 impl Node {
@@ -45,12 +45,14 @@ extern "C" fn meetpoint_node_start_with_pass(
 
 fn start(settings: &Pairs<'_>, backend: Option<Backend>, node: Out<'_, *mut Node>) -> Result<(), Failure> {
     let out = given(node, "node")?;
-    let mut builder = builder(settings.read()?)?;
-    if let Some(backend) = &backend {
-        builder = backend.attach(builder);
-    }
+    let settings = settings.read()?;
     leave_at_exit();
-    out.write(handle(Node::new(wait(Endpoint::start(builder))?, backend.map(Arc::new))));
+
+    let endpoint = wait(Endpoint::start(&settings, |builder| match &backend {
+        Some(backend) => backend.attach(builder),
+        None => builder,
+    }))?;
+    out.write(handle(Node::new(endpoint, backend.map(Arc::new))));
     Ok(())
 }
 
@@ -103,7 +105,8 @@ fn connect(
     connection: Out<'_, *mut Connection>,
 ) -> Result<(), Failure> {
     let (node, out) = (given(node, "node")?, given(connection, "connection")?);
-    let connected = wait(node.endpoint.connect(peer.read("peer")?, when_present))?;
+    let peer = peer.read("peer")?;
+    let connected = wait_for_peer(&node.endpoint, peer, node.endpoint.connect(peer, when_present))?;
     out.write(handle(Connection::new(connected)));
     Ok(())
 }
@@ -136,7 +139,7 @@ extern "C" fn meetpoint_node_resume(node: Option<&Node>) -> Status {
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_node_leave(node: Option<&Node>) -> Status {
-    enter(|| complete(given(node, "node")?.endpoint.node.leave()))
+    enter(|| complete(given(node, "node")?.endpoint.leave()))
 }
 
 /// Waits for work that has no error of its own.

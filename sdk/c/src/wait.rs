@@ -5,7 +5,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use meetpoint_bindings::{Failure, Kind, runtime};
+use meetpoint_bindings::{Endpoint, Failure, Kind, runtime};
 use tokio::time::timeout;
 
 thread_local! {
@@ -24,6 +24,15 @@ pub(crate) fn wait<T, E: Into<Failure>>(work: impl Future<Output = Result<T, E>>
         }
     });
     done?.map_err(Into::into)
+}
+
+/// Like [`wait`], for an attempt to reach `peer`. A timeout reports what it was waiting for.
+pub(crate) fn wait_for_peer<T>(
+    endpoint: &Endpoint,
+    peer: &str,
+    attempt: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    runtime()?.block_on(endpoint.within(TIMEOUT.get(), peer, attempt))
 }
 
 #[unsafe(no_mangle)]

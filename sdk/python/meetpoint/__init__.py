@@ -1,8 +1,7 @@
 """Meetpoint: join a cluster, and talk to its members directly.
 
     async with Node("http://127.0.0.1:8080", name="alice", join_token=token) as alice:
-        bob = await alice.connect("bob")
-        send, recv = await bob.open_bi()
+        reader, writer = await alice.dial("bob", "echo")
 
 Cancelling a task that waits here cancels what it waits for, and loses no data: a connection, a stream, a message or bytes that
 had arrived are there for the next call, and what was given to `SendStream.write` is sent.
@@ -11,22 +10,32 @@ had arrived are there for the next call, and what was given to `SendStream.write
 from __future__ import annotations
 
 from . import _native
+from .close_reason import CloseReason
 from .cluster import Cluster
 from .connection import Connection, PathInfo
 from .errors import (
+    AccessDenied,
     ArgumentError,
+    BrokenPipe,
     ConnectError,
+    ConnectionAborted,
     ConnectionError,
+    ConnectionRefused,
+    ConnectionReset,
     Error,
     HandshakeError,
     LeaseError,
     NodeEnded,
     NoServer,
+    NotConnected,
     ProtocolNotAccepted,
     Refused,
     Rejected,
+    ServiceInUse,
     StartError,
     StreamError,
+    TimedOut,
+    Unreachable,
 )
 from .events import (
     Behavior,
@@ -47,22 +56,30 @@ from .events import (
 # `Rejected` is the exception of a node that is not admitted.
 from .events import Rejected as RejectedEvent
 from .lease import Lease
+from .listener import Listener
 from .node import Node, Protocol
 from .passes import new_key
 from .rooms import Room, RoomEvent, RoomMember
 from .streams import RecvStream, SendStream
+from .transport import PeerIdentity
 
 __version__ = _native.VERSION
 
 __all__ = [
+    "AccessDenied",
     "ArgumentError",
     "Behavior",
+    "BrokenPipe",
     "Classified",
+    "CloseReason",
     "Cluster",
     "ClusterChanged",
     "ConnectError",
     "Connection",
+    "ConnectionAborted",
     "ConnectionError",
+    "ConnectionRefused",
+    "ConnectionReset",
     "Disconnected",
     "Error",
     "Event",
@@ -72,12 +89,15 @@ __all__ = [
     "Lease",
     "LeaseError",
     "Left",
+    "Listener",
     "Missed",
     "NoServer",
     "Node",
     "NodeEnded",
+    "NotConnected",
     "PathInfo",
     "Peer",
+    "PeerIdentity",
     "PeerJoined",
     "PeerLeft",
     "Protocol",
@@ -90,8 +110,11 @@ __all__ = [
     "RoomEvent",
     "RoomMember",
     "SendStream",
+    "ServiceInUse",
     "StartError",
     "StreamError",
     "TaskFailed",
+    "TimedOut",
+    "Unreachable",
     "new_key",
 ]

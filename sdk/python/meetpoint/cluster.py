@@ -140,7 +140,11 @@ class Cluster:
 
     async def stop(self) -> None:
         """Ends this member in order: what it has begun gets ten seconds, and the others know at once."""
-        await self._native.stop()
+        endpoint = self.node._endpoint
+        try:
+            await endpoint.flush()
+        finally:
+            await self._native.stop()
 
     async def __aenter__(self) -> Cluster:
         return await self.start()

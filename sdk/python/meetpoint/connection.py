@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from . import _native
 from .arrivals import Arrivals, next_of
+from .close_reason import CloseReason
 from .streams import Data, RecvStream, SendStream, as_bytes
 
 
@@ -109,6 +110,16 @@ class Connection:
     def close(self, code: int = 0, reason: str = "") -> None:
         """Ends it. The peer gets the code and the reason; what is still in flight may be lost (`SendStream.stopped`)."""
         self._native.close(code, reason)
+
+    @property
+    def close_reason(self) -> CloseReason | None:
+        """Why the connection closed, or None if it is still open."""
+        return self._native.close_reason
+
+    @property
+    def peer_close(self) -> tuple[int, str] | None:
+        """The peer's code and message, if `close_reason` is `CLOSED_BY_PEER`."""
+        return self._native.peer_close
 
     async def closed(self) -> str:
         """Waits for its end, and tells why."""

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import builtins
+import errno
+
+from .close_reason import CloseReason
 
 
 class Error(Exception):
@@ -10,6 +13,13 @@ class Error(Exception):
 
     `code` is the stable code of the server or the peer, as in `peer_offline`, if it gave one.
     """
+
+    is_transient: bool = False
+    """Whether trying again later, on a new connection if necessary, may succeed."""
+    close_reason: CloseReason | None = None
+    """Why the connection closed, if that caused the error."""
+    peer_close: tuple[int, str] | None = None
+    """The peer's code and message, if `close_reason` is `CLOSED_BY_PEER`."""
 
     def __init__(self, text: str, code: str | None = None) -> None:
         super().__init__(text)
@@ -60,6 +70,60 @@ class StreamError(Error):
     """The stream has ended irregularly: one side gave it up, or it was used after its end."""
 
 
+class ConnectionRefused(Refused, ConnectionRefusedError):
+    """The dialed peer is offline, is not listening for the service, or rejected the stream."""
+
+    errno = errno.ECONNREFUSED
+
+
+class AccessDenied(Refused, PermissionError):
+    """The access rules do not allow this node to dial the service."""
+
+    errno = errno.EACCES
+
+
+class Unreachable(Refused, OSError):
+    """No path to the dialed peer was found."""
+
+    errno = errno.EHOSTUNREACH
+
+
+class TimedOut(ConnectError, builtins.TimeoutError):
+    """Dialing or connecting timed out. The message reports what the call was waiting for."""
+
+    errno = errno.ETIMEDOUT
+
+
+class NotConnected(NodeEnded, OSError):
+    """A stream cannot be dialed or accepted, because the node or the listener has shut down."""
+
+    errno = errno.ENOTCONN
+
+
+class ServiceInUse(Error, OSError):
+    """This node already has a listener for the service."""
+
+    errno = errno.EADDRINUSE
+
+
+class BrokenPipe(ConnectionError, BrokenPipeError):
+    """The peer closed the stream and no longer reads from it."""
+
+    errno = errno.EPIPE
+
+
+class ConnectionReset(ConnectionError, ConnectionResetError):
+    """The peer aborted the stream, or the peer's node closed it."""
+
+    errno = errno.ECONNRESET
+
+
+class ConnectionAborted(ConnectionError, ConnectionAbortedError):
+    """This node closed the stream, for example because it lost all paths to the peer."""
+
+    errno = errno.ECONNABORTED
+
+
 class SendError(Error):
     """The member was lost before it acknowledged a message. Its program may have taken it."""
 
@@ -79,6 +143,8 @@ class RequestError(Error):
 class Late(RequestError, builtins.TimeoutError):
     """No answer came in time."""
 
+    is_transient = True
+
 
 class Failed(RequestError):
     """The other program could not do it. A handler raises this to say so, and the text is for whoever has asked."""
@@ -86,6 +152,8 @@ class Failed(RequestError):
 
 class CallError(Error):
     """No member offers the service, or all have too much to do. The call was not handled."""
+
+    is_transient = True
 
 
 class LeaseError(Error):
@@ -125,6 +193,8 @@ class LogFull(LogError):
 
 class LogUnavailable(LogError):
     """No server has taken the request within 30 seconds. Try again later."""
+
+    is_transient = True
 
 
 class ChangeUnknown(LogError):

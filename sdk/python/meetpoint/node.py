@@ -13,10 +13,13 @@ from .connection import Connection
 from .errors import ArgumentError
 from .events import Event, Peer, event
 from .lease import Lease
+from .listener import Listener
 from .logs import Log, LogInfo, Settings, log_info
 from .passes import FetchPass, backend
 from .rooms import Room, RoomMember
 from .start import NotStarted, Texts, pairs
+from .streams import LIMIT
+from .transport import StreamHandler, StreamPair, open_streams
 
 _NOT_STARTED: Any = NotStarted("node")
 
@@ -28,13 +31,16 @@ class Protocol:
         self._endpoint = native
         self._connections = native.connections()
 
-    async def connect(self, peer: str | RoomMember) -> Connection:
-        """Connects to a peer that is present: a name, an id, or a member of a room."""
-        return Connection(await self._endpoint.connect(peer.id if isinstance(peer, RoomMember) else peer, False))
+    async def connect(self, peer: str | RoomMember, *, timeout: float | None = None) -> Connection:
+        """Connects to a peer that is present: a name, an id, or a member of a room.
 
-    async def connect_when_present(self, peer: str) -> Connection:
+        After `timeout` seconds, raises TimedOut, which reports what the call was waiting for.
+        """
+        return Connection(await self._endpoint.connect(_name_or_id(peer), False, timeout))
+
+    async def connect_when_present(self, peer: str, *, timeout: float | None = None) -> Connection:
         """Like `connect`, but waits for the peer to join."""
-        return Connection(await self._endpoint.connect(peer, True))
+        return Connection(await self._endpoint.connect(peer, True, timeout))
 
     async def accept(self) -> Connection | None:
         """The next connection of a peer; None once the node has ended."""
@@ -53,6 +59,12 @@ class Node(Protocol):
     repeated. `key` is a text of `new_key`, instead of `key_file`.
 
     A `dormant` node without peers keeps only its connection to the server. A connect by either side wakes it.
+
+    `listen` and `protocol` register services and protocols before peers can see the node. Use the
+    methods with the same names to accept from them. `max_streams` limits the concurrent streams
+    that a peer can open on one connection. A node that has never called `accept` starts rejecting
+    connections 10 seconds after the first one arrives or after its first `listen`, unless
+    `queue_connections` is set.
     """
 
     def __init__(
@@ -89,6 +101,10 @@ class Node(Protocol):
         datagram_max_age: float | None = None,
         receive_budget: int | None = None,
         receive_budget_per_peer: int | None = None,
+        listen: Texts = (),
+        protocol: Texts = (),
+        max_streams: int | None = None,
+        queue_connections: bool | None = None,
     ) -> None:
         given = {setting: value for setting, value in locals().items() if setting not in ("self", "__class__", "fetch_pass")}
         if fetch_pass is not None and not callable(fetch_pass):
@@ -157,6 +173,39 @@ class Node(Protocol):
         """A text for each connection that has ended before the peer acknowledged all of its streams."""
         return self._endpoint.undelivered()
 
+    async def dial(
+        self, peer: str | RoomMember, service: str, *, timeout: float | None = None, limit: int = LIMIT
+    ) -> StreamPair:
+        """Opens a stream to a service on an online peer, like `asyncio.open_connection`.
+
+        Returns an `asyncio.StreamReader`, whose buffer limit is `limit` bytes, and an
+        `asyncio.StreamWriter`. Raises ConnectionRefused, AccessDenied, Unreachable, NotConnected or
+        TimedOut, which are all subclasses of OSError. `timeout` shortens the default of 30 seconds.
+        """
+        _check_limit(limit)
+        stream = await self._endpoint.dial(_name_or_id(peer), service, False, timeout)
+        return open_streams(stream, service, limit)
+
+    async def dial_when_present(
+        self, peer: str | RoomMember, service: str, *, timeout: float | None = None, limit: int = LIMIT
+    ) -> StreamPair:
+        """Like `dial`, but waits for the peer to come online, indefinitely by default."""
+        _check_limit(limit)
+        stream = await self._endpoint.dial(_name_or_id(peer), service, True, timeout)
+        return open_streams(stream, service, limit)
+
+    async def listen(self, service: str, handler: StreamHandler | None = None, *, limit: int = LIMIT) -> Listener:
+        """Starts a service that peers can dial, like `asyncio.start_server`.
+
+        `handler(reader, writer)` runs in a new task for each stream. Without a handler, call
+        `Listener.accept`. Raises ServiceInUse if the service already has a listener.
+        """
+        _check_limit(limit)
+        if handler is not None and not callable(handler):
+            raise ArgumentError(f"invalid handler {handler!r}: must be a callable that takes a reader and a writer")
+
+        return Listener(self._endpoint.listen(service), service, handler, limit)
+
     def protocol(self, name: str) -> Protocol:
         """Another protocol, with connections of its own. End its name with a version, as in `chat/1`."""
         return Protocol(self._endpoint.protocol(name))
@@ -184,3 +233,12 @@ class Node(Protocol):
     def events(self) -> AsyncIterator[Event]:
         """The events from now on, after those that describe the present state. They end with the node."""
         return Arrivals(self._endpoint.events(), event)
+
+
+def _name_or_id(peer: str | RoomMember) -> str:
+    return peer.id if isinstance(peer, RoomMember) else peer
+
+
+def _check_limit(limit: int) -> None:
+    if limit <= 0:
+        raise ArgumentError(f"invalid limit {limit}: must be a positive number of bytes")

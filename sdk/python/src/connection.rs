@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meetpoint::PathInfo;
+use meetpoint::{ConnectionError, PathInfo};
 use meetpoint_bindings::{self as bindings, Failure};
 use pyo3::prelude::*;
 use tokio::sync::Mutex;
 
 use crate::arrivals::{Arrivals, arrival};
+use crate::close_reason;
 use crate::futures::{exception, future};
 
 /// A path: its kind, the remote address, the round trip, and the time until it was found. Times are seconds.
@@ -16,6 +17,11 @@ type Path = (&'static str, String, f64, f64);
 
 fn fields(path: PathInfo) -> Path {
     (path.kind.as_str(), path.remote.to_string(), path.rtt.as_secs_f64(), path.elapsed.as_secs_f64())
+}
+
+/// Returns a conversion that adds the connection's close reason to an error.
+fn on(connection: &meetpoint::Connection) -> impl FnOnce(ConnectionError) -> Failure {
+    move |error| Failure::on(error, connection)
 }
 
 /// A connection to a peer.
@@ -45,6 +51,21 @@ impl Connection {
     }
 
     #[getter]
+    fn peer_capabilities(&self) -> Vec<String> {
+        self.0.peer_capabilities().to_vec()
+    }
+
+    #[getter]
+    fn close_reason<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
+        self.0.reason().map(|reason| close_reason::member(py, &reason)).transpose()
+    }
+
+    #[getter]
+    fn peer_close(&self) -> Option<(u64, String)> {
+        self.0.reason().and_then(close_reason::peer_close)
+    }
+
+    #[getter]
     fn relay_limit(&self) -> Option<&'static str> {
         self.0.stats().relay_limit.map(meetpoint::RelayLimit::flag)
     }
@@ -70,20 +91,22 @@ impl Connection {
     fn open_bi<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let connection = self.0.clone();
         future(py, async move {
-            let (send, recv) = connection.open_bi().await?;
+            let (send, recv) = connection.open_bi().await.map_err(on(&connection))?;
             Ok((Sender::new(send, &connection), Receiver::new(recv, &connection)))
         })
     }
 
     fn open_uni<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let connection = self.0.clone();
-        future(py, async move { Ok(Sender::new(connection.open_uni().await?, &connection)) })
+        future(py, async move {
+            Ok(Sender::new(connection.open_uni().await.map_err(on(&connection))?, &connection))
+        })
     }
 
     /// The peer's streams in both directions: pairs of a sender and a receiver.
     fn streams(&self) -> Arrivals {
         Arrivals::new(self.0.clone(), async |connection| {
-            let (send, recv) = connection.accept_bi().await?;
+            let (send, recv) = connection.accept_bi().await.map_err(on(&connection))?;
             arrival((Sender::new(send, &connection), Receiver::new(recv, &connection)))
         })
     }
@@ -91,18 +114,20 @@ impl Connection {
     /// The peer's streams in one direction: receivers.
     fn uni_streams(&self) -> Arrivals {
         Arrivals::new(self.0.clone(), async |connection| {
-            arrival(Receiver::new(connection.accept_uni().await?, &connection))
+            arrival(Receiver::new(connection.accept_uni().await.map_err(on(&connection))?, &connection))
         })
     }
 
     /// The peer's datagrams.
     fn datagrams(&self) -> Arrivals {
-        Arrivals::new(self.0.clone(), async |connection| arrival(connection.read_datagram().await?.to_vec()))
+        Arrivals::new(self.0.clone(), async |connection| {
+            arrival(connection.read_datagram().await.map_err(on(&connection))?.to_vec())
+        })
     }
 
     fn send_datagram(&self, py: Python<'_>, message: &[u8]) -> PyResult<()> {
         let sent = self.0.send_datagram(Bytes::copy_from_slice(message));
-        sent.map_err(|error| exception(py, Failure::from(error)))
+        sent.map_err(|error| exception(py, Failure::on(error, &self.0)))
     }
 
     #[getter]
@@ -125,7 +150,7 @@ impl Connection {
     /// Waits for its end, and tells why.
     fn closed<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let connection = self.0.clone();
-        future(py, async move { Ok(connection.closed().await.to_string()) })
+        future(py, async move { Ok(Failure::on(connection.closed().await, &connection).text) })
     }
 }
 

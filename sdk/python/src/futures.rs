@@ -2,10 +2,11 @@
 
 use std::convert::Infallible;
 use std::fmt::Display;
+use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt;
-use meetpoint::Code;
+use meetpoint::{CloseReason, Code};
 use meetpoint_bindings::{Failure, Kind, runtime};
 use parking_lot::Mutex;
 use pyo3::IntoPyObjectExt;
@@ -13,7 +14,7 @@ use pyo3::exceptions::PyBaseException;
 use pyo3::prelude::*;
 use tokio::task::AbortHandle;
 
-use crate::python_thread;
+use crate::{close_reason, python_thread};
 
 /// Makes a Python object, where Python may be used.
 pub(crate) type Make = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>;
@@ -23,6 +24,9 @@ pub(crate) struct Exception {
     pub(crate) class: &'static str,
     pub(crate) code: Option<Code>,
     pub(crate) text: String,
+    pub(crate) close_reason: Option<CloseReason>,
+    /// If this is not set, the default of the class applies.
+    pub(crate) is_transient: Option<bool>,
     /// Further attributes.
     pub(crate) numbers: Vec<(&'static str, u64)>,
 }
@@ -30,7 +34,32 @@ pub(crate) struct Exception {
 impl Exception {
     /// An exception without a code.
     pub(crate) fn new(class: &'static str, text: impl Display) -> Self {
-        Self { class, code: None, text: text.to_string(), numbers: Vec::new() }
+        Self {
+            class,
+            code: None,
+            text: text.to_string(),
+            close_reason: None,
+            is_transient: None,
+            numbers: Vec::new(),
+        }
+    }
+
+    fn instantiate(self, py: Python<'_>) -> PyResult<Bound<'_, PyAny>> {
+        let class = py.import("meetpoint.errors")?.getattr(self.class)?;
+        let instance = class.call1((self.text, self.code.map(|code| code.as_str())))?;
+
+        if let Some(reason) = self.close_reason {
+            instance.setattr("close_reason", close_reason::member(py, &reason)?)?;
+            instance.setattr("peer_close", close_reason::peer_close(reason))?;
+        }
+        if let Some(is_transient) = self.is_transient {
+            instance.setattr("is_transient", is_transient)?;
+        }
+        for (name, number) in self.numbers {
+            instance.setattr(name, number)?;
+        }
+
+        Ok(instance)
     }
 }
 
@@ -46,8 +75,9 @@ impl<'py> IntoPyObject<'py> for Exception {
 }
 
 impl From<Failure> for Exception {
-    fn from(Failure { kind, code, text }: Failure) -> Self {
-        Self { class: class(kind), code, text, numbers: Vec::new() }
+    fn from(Failure { kind, code, text, close_reason, is_transient, io_kind }: Failure) -> Self {
+        let class = io_kind.map_or(class(kind), |io_kind| socket_class(kind, io_kind));
+        Self { class, code, text, close_reason, is_transient: Some(is_transient), numbers: Vec::new() }
     }
 }
 
@@ -140,14 +170,7 @@ impl Abort {
 
 /// The exception that stands for this error.
 pub(crate) fn exception(py: Python<'_>, error: impl Into<Exception>) -> PyErr {
-    let Exception { class, code, text, numbers } = error.into();
-    let made = py
-        .import("meetpoint.errors")
-        .and_then(|errors| errors.getattr(class)?.call1((text, code.map(|code| code.as_str()))))
-        .and_then(|made| {
-            numbers.into_iter().try_for_each(|(name, number)| made.setattr(name, number)).map(|()| made)
-        });
-    made.map_or_else(|error| error, PyErr::from_value)
+    error.into().instantiate(py).map_or_else(|error| error, PyErr::from_value)
 }
 
 fn class(kind: Kind) -> &'static str {
@@ -162,6 +185,23 @@ fn class(kind: Kind) -> &'static str {
         Kind::NodeEnded => "NodeEnded",
         Kind::Connection => "ConnectionError",
         Kind::Stream => "StreamError",
-        Kind::Internal | Kind::Timeout => "Error",
+        Kind::Timeout => "TimedOut",
+        Kind::Internal => "Error",
+    }
+}
+
+/// Returns a class that is also the `OSError` that a socket would raise.
+fn socket_class(kind: Kind, io_kind: ErrorKind) -> &'static str {
+    match (kind, io_kind) {
+        (_, ErrorKind::BrokenPipe) => "BrokenPipe",
+        (_, ErrorKind::ConnectionReset) => "ConnectionReset",
+        (Kind::Connection | Kind::Stream, _) => "ConnectionAborted",
+        (_, ErrorKind::AddrInUse) => "ServiceInUse",
+        (Kind::Argument, _) => "ArgumentError",
+        (_, ErrorKind::PermissionDenied) => "AccessDenied",
+        (_, ErrorKind::HostUnreachable) => "Unreachable",
+        (_, ErrorKind::TimedOut) => "TimedOut",
+        (_, ErrorKind::NotConnected) => "NotConnected",
+        _ => "ConnectionRefused",
     }
 }

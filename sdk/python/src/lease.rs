@@ -9,14 +9,16 @@ use crate::futures::{Exception, future};
 
 impl From<LeaseError> for Exception {
     fn from(error: LeaseError) -> Self {
-        match error {
+        let is_transient = Some(error.is_transient());
+        let exception = match error {
             LeaseError::Name(_) | LeaseError::Ttl => Self::new("ArgumentError", error),
             LeaseError::NodeEnded => Self::new("NodeEnded", error),
             LeaseError::Refused(ref refusal) => {
                 Self { code: Some(refusal.code), ..Self::new("LeaseError", &error) }
             }
             _ => Self::new("LeaseError", error),
-        }
+        };
+        Self { is_transient, ..exception }
     }
 }
 

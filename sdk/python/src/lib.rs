@@ -8,6 +8,8 @@
 //! belongs in the Python code in `sdk/python/meetpoint`.
 
 mod arrivals;
+mod byte_stream;
+mod close_reason;
 mod cluster;
 mod connection;
 mod events;
@@ -18,6 +20,7 @@ mod node;
 mod passes;
 mod python_thread;
 mod room;
+mod testing;
 
 /// See the package's `_native.pyi`.
 #[pyo3::pymodule]
@@ -28,6 +31,10 @@ mod _native {
     const VERSION: &str = env!("CARGO_PKG_VERSION");
     #[pymodule_export]
     use crate::arrivals::Arrivals;
+    #[pymodule_export]
+    use crate::byte_stream::{ByteStream, Listener};
+    #[pymodule_export]
+    use crate::close_reason::is_transient_reason;
     #[pymodule_export]
     use crate::cluster::{Cluster, Reply, start_member};
     #[pymodule_export]
@@ -44,6 +51,8 @@ mod _native {
     use crate::python_thread::stop;
     #[pymodule_export]
     use crate::room::Room;
+    #[pymodule_export]
+    use crate::testing::TestServer;
 
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {

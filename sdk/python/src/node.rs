@@ -9,6 +9,7 @@ use pyo3::prelude::*;
 use tokio::sync::Mutex;
 
 use crate::arrivals::{Arrivals, arrival};
+use crate::byte_stream::{ByteStream, Listener};
 use crate::connection::Connection;
 use crate::events;
 use crate::futures::{Exception, exception, future, future_or_exception};
@@ -40,12 +41,12 @@ pub(crate) fn start(
     backend: Option<Py<PyAny>>,
 ) -> PyResult<Bound<'_, PyAny>> {
     future(py, async move {
-        let settings = settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let mut builder = bindings::builder(settings)?;
-        if let Some(backend) = backend.map(Arc::new) {
-            builder = builder.pass(move |key| passes::fetch(backend, key));
-        }
-        Ok(Endpoint(bindings::Endpoint::start(builder).await?))
+        let settings: Vec<_> = settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        let starting = bindings::Endpoint::start(&settings, |builder| match backend.map(Arc::new) {
+            Some(backend) => builder.pass(move |key| passes::fetch(backend, key)),
+            None => builder,
+        });
+        Ok(Endpoint(starting.await?))
     })
 }
 
@@ -87,9 +88,41 @@ impl Endpoint {
         self.0.protocol(name).map(Self).map_err(|failure| exception(py, failure))
     }
 
-    fn connect<'py>(&self, py: Python<'py>, peer: String, wait: bool) -> PyResult<Bound<'py, PyAny>> {
+    fn connect<'py>(
+        &self,
+        py: Python<'py>,
+        peer: String,
+        wait: bool,
+        timeout: Option<f64>,
+    ) -> PyResult<Bound<'py, PyAny>> {
         let endpoint = self.0.clone();
-        future(py, async move { Ok(Connection(endpoint.connect(&peer, wait).await?)) })
+        let limit = timeout.map(|seconds| duration(py, seconds)).transpose()?;
+
+        future(py, async move {
+            Ok(Connection(endpoint.within(limit, &peer, endpoint.connect(&peer, wait)).await?))
+        })
+    }
+
+    fn dial<'py>(
+        &self,
+        py: Python<'py>,
+        peer: String,
+        service: String,
+        wait: bool,
+        timeout: Option<f64>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let endpoint = self.0.clone();
+        let limit = timeout.map(|seconds| duration(py, seconds)).transpose()?;
+
+        future(py, async move {
+            let stream = endpoint.within(limit, &peer, endpoint.dial(&peer, &service, wait)).await?;
+            Ok(ByteStream(Arc::new(stream)))
+        })
+    }
+
+    fn listen(&self, py: Python<'_>, service: &str) -> PyResult<Listener> {
+        let listener = self.0.listen(service).map_err(|failure| exception(py, failure))?;
+        Ok(Listener(Arc::new(listener)))
     }
 
     /// The connections of peers.
@@ -171,9 +204,17 @@ impl Endpoint {
     }
 
     fn leave<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let node = Arc::clone(&self.0.node);
+        let endpoint = self.0.clone();
         future(py, async move {
-            node.leave().await;
+            endpoint.leave().await;
+            Ok(())
+        })
+    }
+
+    fn flush<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let endpoint = self.0.clone();
+        future(py, async move {
+            endpoint.flush().await;
             Ok(())
         })
     }

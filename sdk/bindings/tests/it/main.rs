@@ -16,6 +16,11 @@ fn settings_are_parsed_and_checked() {
         ("start_timeout", "-1", "start_timeout: expected a duration in seconds, between 0 and one year"),
         ("start_timeout", "NaN", "start_timeout: expected a duration in seconds, between 0 and one year"),
         ("insecure_http", "yes", "insecure_http: provided string was not `true` or `false`"),
+        ("listen", "echo", ""),
+        ("protocol", "chat/1", ""),
+        ("max_streams", "1000", ""),
+        ("max_streams", "-1", "max_streams: invalid digit found in string"),
+        ("queue_connections", "true", ""),
         ("nmae", "alice", "unknown setting \"nmae\""),
     ] {
         let text = builder([(name, value)]).err().map(|failure| failure.text);

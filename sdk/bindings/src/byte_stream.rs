@@ -1,0 +1,139 @@
+//! The TCP-like stream of `dial` and `listen`, in a form that threads or tasks can share.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use bytes::Bytes;
+use meetpoint::{Connection, OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _};
+use tokio::sync::Mutex;
+
+use crate::endpoint::Endpoint;
+use crate::failure::Failure;
+use crate::streams::{SendHalf, Sender};
+
+/// The most that [`ByteStream::read_some`] returns, which is the default buffer limit of `asyncio`.
+const MAX_READ_BYTES: usize = 64 * 1024;
+
+/// A bidirectional byte stream, which keeps its node alive.
+///
+/// One caller can read while another writes. Dropping the stream closes it after all queued data
+/// has been sent.
+#[derive(Debug)]
+pub struct ByteStream {
+    connection: Connection,
+    reader: Mutex<OwnedReadHalf>,
+    sender: Sender<Writer>,
+}
+
+impl ByteStream {
+    /// Must be called within the runtime.
+    pub(crate) fn new(stream: meetpoint::Stream, endpoint: &Endpoint) -> Self {
+        endpoint.leave_at_exit();
+
+        let connection = stream.connection().clone();
+        let (reader, half) = stream.into_split();
+        let writer = Writer { half, failure: None, endpoint: endpoint.without_protocol() };
+        let sender = Sender::with_backlog(writer, &connection, Some(endpoint.backlog.clone()));
+
+        Self { connection, reader: Mutex::new(reader), sender }
+    }
+
+    /// Returns the connection, which provides the peer's identity, the path and the close reason.
+    #[must_use]
+    pub fn connection(&self) -> &Connection {
+        &self.connection
+    }
+
+    /// Waits for data and returns the number of bytes read, or 0 at EOF. This is cancel safe.
+    ///
+    /// # Errors
+    /// Fails if the connection closed before EOF.
+    pub async fn read(&self, buffer: &mut [u8]) -> Result<usize, Failure> {
+        let read = self.reader.lock().await.read(buffer).await;
+        read.map_err(|error| Failure::of_stream(&error))
+    }
+
+    /// Like [`ByteStream::read`], but returns a new buffer, which is empty at EOF.
+    ///
+    /// # Errors
+    /// Fails if the connection closed before EOF.
+    pub async fn read_some(&self) -> Result<Vec<u8>, Failure> {
+        let mut data = Vec::with_capacity(MAX_READ_BYTES);
+        self.reader.lock().await.read_buf(&mut data).await.map_err(|error| Failure::of_stream(&error))?;
+        Ok(data)
+    }
+
+    /// Queues `data`, even if the future is dropped. The future completes when the SDK has accepted
+    /// this and all earlier data.
+    ///
+    /// # Errors
+    /// Fails if this write or an earlier one has failed.
+    pub fn write(&self, data: Bytes) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
+        self.sender.write(data)
+    }
+
+    /// Queues EOF, even if the future is dropped. The stream can still be read afterward.
+    ///
+    /// # Errors
+    /// Fails if the peer is already known to have missed data.
+    pub fn shutdown(&self) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
+        self.sender.finish()
+    }
+
+    /// Closes both directions immediately and discards unsent data, like a TCP reset.
+    pub fn abort(&self) {
+        self.connection.close(0, "the stream was aborted");
+    }
+}
+
+#[derive(Debug)]
+struct Writer {
+    half: OwnedWriteHalf,
+    /// The first error, which is kept because nobody may have been waiting for that write.
+    failure: Option<Failure>,
+    /// The exit handler can only reach the node while an endpoint exists.
+    endpoint: Endpoint,
+}
+
+impl Writer {
+    async fn write_all(&mut self, mut data: Bytes) -> io::Result<()> {
+        while !data.is_empty() {
+            tokio::select! {
+                biased;
+                written = self.half.write_buf(&mut data) => {
+                    written?;
+                }
+                reason = self.endpoint.backlog.stalled() => {
+                    let connection = self.half.connection();
+                    let peer = connection.peer_name();
+                    tracing::warn!("discarding at least {} bytes for {peer}: {reason}", data.len());
+
+                    // This fails the next write, and keeps the peer from seeing a regular EOF.
+                    connection.close(0, reason);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl SendHalf for Writer {
+    async fn send(&mut self, data: Bytes) -> Result<(), Failure> {
+        if self.failure.is_none()
+            && let Err(error) = self.write_all(data).await
+        {
+            self.failure = Some(Failure::of_stream(&error));
+        }
+        self.failure.clone().map_or(Ok(()), Err)
+    }
+
+    fn send_eof(&mut self) -> Result<(), Failure> {
+        // The first poll sends EOF. As with a socket, the caller does not wait for the peer.
+        match Pin::new(&mut self.half).poll_shutdown(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(Err(error)) => Err(Failure::of_stream(&error)),
+            Poll::Ready(Ok(())) | Poll::Pending => Ok(()),
+        }
+    }
+}
