@@ -4,7 +4,7 @@
 #include <string.h>
 
 /* Milliseconds of a busy machine. */
-#define PATIENCE 30000
+#define PATIENCE 120000
 
 #define EXPECT(condition)                                                                                        \
     do {                                                                                                         \

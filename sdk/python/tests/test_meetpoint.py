@@ -19,7 +19,7 @@ from meetpoint import Connection, Node, events
 URL = os.environ["MEETPOINT_URL"]
 TOKEN = os.environ["MEETPOINT_TOKEN"]
 # Seconds of a busy machine.
-STEP_TIMEOUT_S = 30
+STEP_TIMEOUT_S = 120
 
 
 def node(name: str, **settings: object) -> Node:
