@@ -133,27 +133,7 @@ pub(crate) fn no_path(node: &Node, peer: &str, error: &ConnectError) -> String {
 
 /// The message for a peer that still can't be reached after this time.
 pub(crate) fn late(node: &Node, peer: &str, after: Duration) -> String {
-    let is_there = node
-        .peers()
-        .iter()
-        .any(|known| known.name.eq_ignore_ascii_case(peer) || known.id.to_string() == peer);
-    let why = match node.server_error() {
-        Some(error) => format!("this node is disconnected from its server: {error}"),
-        None if is_there && node.class().is_none() && !node.has_relay() => {
-            "UDP packets from this node are not reaching the server, and no relay is available; \
-             allow UDP traffic to the server's STUN port, or add a relay"
-                .to_owned()
-        }
-        None if is_there && !node.has_relay() => {
-            format!("{peer} has not responded on a direct path yet, and no relay is available")
-        }
-        None if is_there => format!(
-            "{peer} is listed as online but has not responded yet; finding a path can take up to \
-             10 s, and a node can take up to 30 s to reconnect after its seed or server fails"
-        ),
-        None => "the peer is not in the server's list of online nodes".to_owned(),
-    };
-    format!("failed to connect to {peer} within {after:?}: {why}")
+    format!("failed to connect to {peer} within {after:?}: still waiting for {}", node.waiting_for(peer))
 }
 
 /// Waits for the end of a node that was not asked to leave, and returns the cause. `heard` gets each event until then.

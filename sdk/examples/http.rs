@@ -38,7 +38,16 @@ async fn serve(node: &Node) -> std::io::Result<()> {
     let listener = node.listen("web")?; // Instead of TcpListener::bind.
     println!("serving http://{}/", node.name());
     let service = router.into_make_service_with_connect_info::<PeerIdentity>(); // Instead of SocketAddr.
-    axum::serve(listener, service).with_graceful_shutdown(node.ended()).await
+
+    // Requests in flight finish before `main` calls `leave`.
+    let ended = node.ended();
+    let stop = async {
+        tokio::select! {
+            _ = tokio::signal::ctrl_c() => {}
+            () = ended => {}
+        }
+    };
+    axum::serve(listener, service).with_graceful_shutdown(stop).await
 }
 
 async fn greet(ConnectInfo(peer): ConnectInfo<PeerIdentity>) -> String {

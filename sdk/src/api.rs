@@ -3,11 +3,13 @@
 //! The handles communicate with the driver (the task that performs the node's I/O) through shared
 //! state and a command queue.
 
+mod blocked_opens;
 pub(crate) mod command;
 pub(crate) mod connect_error;
 pub(crate) mod connect_history;
 pub(crate) mod connection;
 pub(crate) mod context;
+pub(crate) mod default_protocol;
 pub(crate) mod dialer;
 pub(crate) mod event;
 pub(crate) mod lease;
@@ -18,7 +20,9 @@ pub(crate) mod peer_ref;
 pub(crate) mod permit;
 pub(crate) mod protocol;
 pub(crate) mod room;
+pub(crate) mod service;
 pub(crate) mod shared;
+mod supervisor;
 pub(crate) mod undelivered;
 #[cfg(feature = "webrtc")]
 pub mod webrtc;

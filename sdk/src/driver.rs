@@ -41,7 +41,7 @@ use crate::network::egress::Egress;
 use crate::network::interfaces::{self, Gateway};
 use crate::portmap::PortMap;
 use crate::quic::allowlist::PeerAllowlist;
-use crate::quic::{Acceptor, Quic};
+use crate::quic::{Acceptor, Quic, phrases};
 use crate::server::control::{Channel, ControlEvent};
 use crate::server::polling_session::ClosesConnections;
 use crate::server::stream::OpenError;
@@ -329,13 +329,13 @@ impl Driver {
         tracing::error!(%failure, "shutting down after a task failure");
         self.parts.shared.publish(Event::TaskFailed(failure));
         self.parts.cancel.cancel();
-        self.abort_connections("the node shut down after an internal error");
+        self.abort_connections(phrases::NODE_FAILED);
     }
 
     /// Closes all connections without lingering, and tells the peers why.
     fn abort_connections(&self, reason: &str) {
-        self.parts.connections.end(reason);
-        self.parts.quic.abort(reason);
+        self.parts.quic.stop_accepting();
+        self.parts.connections.abort(reason);
     }
 
     async fn shut_down(mut self) {
@@ -355,7 +355,14 @@ impl Driver {
         while self.control.try_recv().is_ok() {}
         self.probed.close();
         self.tried.close();
-        self.parts.quic.drained().await;
+
+        let Parts { connections, quic, .. } = &self.parts;
+        if connections.aborting.is_cancelled() {
+            connections.closed().await;
+            quic.abort_all(connections.end_reason().unwrap_or_default());
+        }
+        quic.drained().await;
+
         self.streamed.close();
         self.parts.mux.close();
         self.tasks.wait().await;

@@ -15,30 +15,22 @@
 //! `bob` and echoes every message it receives:
 //!
 //! ```no_run
-//! use meetpoint::{Connection, Node};
-//!
-//! type Error = Box<dyn std::error::Error + Send + Sync>;
+//! use meetpoint::Node;
 //!
 //! #[tokio::main]
-//! async fn main() -> Result<(), Error> {
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let node = Node::builder("https://127.0.0.1:8080")
 //!         .name("bob")
 //!         .join_token(std::env::var("JOIN_TOKEN")?)
 //!         .start()
 //!         .await?;
 //!
-//!     while let Some(connection) = node.accept().await {
-//!         tokio::spawn(echo(connection));
+//!     let listener = node.listen("echo")?;
+//!     loop {
+//!         let (stream, _peer) = listener.accept().await?;
+//!         let (mut reader, mut writer) = stream.into_split();
+//!         tokio::spawn(async move { tokio::io::copy(&mut reader, &mut writer).await });
 //!     }
-//!     Ok(())
-//! }
-//!
-//! async fn echo(connection: Connection) -> Result<(), Error> {
-//!     let (mut send, mut recv) = connection.accept_bi().await?;
-//!     let message = recv.read_to_end(1024).await?;
-//!     send.write_all(&message).await?;
-//!     send.finish()?;
-//!     Ok(())
 //! }
 //! ```
 //!
@@ -46,6 +38,7 @@
 //!
 //! ```no_run
 //! use meetpoint::Node;
+//! use tokio::io::{AsyncReadExt, AsyncWriteExt};
 //!
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -55,18 +48,30 @@
 //!         .start()
 //!         .await?;
 //!
-//!     let connection = node.connect_when_present("bob").await?;
-//!     let (mut send, mut recv) = connection.open_bi().await?;
-//!     send.write_all(b"hello").await?;
-//!     send.finish()?;
+//!     let mut stream = node.dial_when_present("bob", "echo").await?;
+//!     stream.write_all(b"hello").await?;
+//!     stream.shutdown().await?;
 //!
-//!     let reply = recv.read_to_end(1024).await?;
-//!     println!("bob replied: {}", String::from_utf8_lossy(&reply));
+//!     let mut reply = String::new();
+//!     stream.read_to_string(&mut reply).await?;
+//!     println!("bob replied: {reply}");
 //!
 //!     node.leave().await;
 //!     Ok(())
 //! }
 //! ```
+//!
+//! # Essential types
+//!
+//! | Task | Types |
+//! |---|---|
+//! | Joining a cluster | [`Builder`], [`Node`] |
+//! | Exchanging data | [`Listener`], [`Stream`], [`Connection`] |
+//! | Identifying peers | [`PeerIdentity`], [`NodeId`] |
+//! | Handling errors | [`StartError`], [`ConnectError`], [`CloseReason`] |
+//!
+//! The other types are grouped into [modules](#modules). Except for [`sources`] and the add-ons, you
+//! can also import them from the crate root, as in `meetpoint::Event`.
 //!
 //! # Nodes
 //!
@@ -75,15 +80,14 @@
 //! that connection drops. [`Node::events`] reports changes, such as peers coming online or going
 //! offline. When you are done, call [`Node::leave`] to deliver any remaining data and shut down.
 //!
-//! # Connections and streams
+//! # Streams and connections
 //!
-//! There are two ways to communicate with a peer:
+//! The API has two levels:
 //!
-//! - [`Node::connect`] and [`Node::accept`] return a [`Connection`], which carries many concurrent
-//!   QUIC streams as well as unreliable datagrams. To run several application protocols on one
-//!   node, register each of them with [`Node::protocol`].
-//! - [`Node::dial`] and [`Node::listen`] provide a single byte [`Stream`] that behaves like a TCP
-//!   stream. Use these with code that was written for TCP.
+//! - [`Node::dial`] and [`Node::listen`] provide a byte [`Stream`] that behaves like a TCP stream.
+//!   Start with these.
+//! - If you need datagrams or many short-lived streams, use a [`Connection`] from [`Node::connect`]
+//!   and [`Node::accept`], or from a named [`Node::protocol`].
 //!
 //! The network route between two nodes is called a *path*. A connection can switch paths, for
 //! example from the relay to a direct path, without interrupting its streams. [`Connection::path`]
@@ -113,6 +117,7 @@
 //! - `portmap`: Requests a port mapping from the router using UPnP, NAT-PMP or PCP.
 //! - `rendezvous`: Lets a publicly reachable node introduce its peers to each other while no server
 //!   is available.
+//! - `tonic`: Lets a tonic server accept streams from a [`Listener`], and enables `tower`.
 //! - `tower`: Adds `Node::connector`, a connector for hyper and tonic clients.
 //! - `webrtc`: Adds `Connection::webrtc`, which runs webrtc-rs protocols such as SCTP over a
 //!   connection.
@@ -147,7 +152,7 @@
 //   behavior, and a minimal HTTP client.
 // - `key`: The node's identity.
 // - `clock`: Detection of changes to the system clock.
-// - `tasks`: Supervision of background tasks.
+// - `tasks`: Supervision of background tasks, and the runtimes on which they run.
 // - `trace`: OpenTelemetry spans.
 //
 // This crate deliberately makes no routing decisions. The agent decides which peers to send to,
@@ -176,52 +181,111 @@ pub mod tasks;
 #[doc(hidden)]
 pub mod trace;
 
-pub use addons::directory::Directory;
 pub use addons::{directory, logs};
 pub use api::connect_error::ConnectError;
-pub use api::connection::{Connection, ConnectionStats};
-pub use api::event::{Classification, Event, Events, Peer};
-pub use api::lease::{Lease, LeaseError};
-pub use api::path_info::{Detour, PathInfo, PathKind};
-pub use api::peer_ref::PeerRef;
-pub use api::protocol::Protocol;
-pub use api::room::{Room, RoomError, RoomEvent, RoomMember};
-pub use api::undelivered::Undelivered;
+pub use api::connection::Connection;
 #[cfg(feature = "webrtc")]
 pub use api::webrtc;
-pub use bytes::Bytes;
-pub use key::{KeyError, NodeKey};
-pub use meetpoint_proto::access::Action;
-pub use meetpoint_proto::explain::RelayLimit;
-pub use meetpoint_proto::id::Fingerprint;
-pub use meetpoint_proto::wire::{MemberReport, MemberWork, Offer, Refusal, ServiceWork, StunServer};
-pub use meetpoint_proto::{
-    ClusterNetwork, Code, EffectiveNetwork, Evidence, NatBehavior, NatDepth, NetworkClass, NetworkType,
-    NodeId, Reachability, SeedAddr,
-};
-pub use network::egress::Blocked;
-pub use network::http::HttpError;
-pub use network::netcheck::nat_behavior;
+#[doc(inline)]
+pub use meetpoint_proto::NodeId;
 pub use node::Node;
 pub use node::builder::Builder;
 pub use node::start_error::StartError;
-pub use node::text::Text;
-#[cfg(feature = "portmap")]
-pub use portmap::{PortMapping, port_mapping};
-pub use quic::{ConnectError as HandshakeError, ProtocolError};
-pub use quinn::{
-    ClosedStream, ConnectionError, ReadError, ReadExactError, ReadToEndError, RecvStream, ResetError,
-    SendDatagramError, SendStream, StoppedError, StreamId, VarInt, WriteError,
-};
-#[doc(hidden)]
-pub use server::examine::examine_server;
-pub use server::signed_request::SignedRequest;
-pub use server::stream::{OpenError, OpenStage, ServerStream, open_private_stream, open_stream};
-pub use server::tls::Pins;
-pub use server::url::{ServerUrl, UrlError};
-pub use socket::mux::SocketStats;
-pub use sources::ServerError;
-#[cfg(feature = "tower")]
-pub use stream::Connector;
+pub use node::transient::is_transient;
+pub use quic::close_reason::CloseReason;
 pub use stream::{Listener, PeerIdentity, Stream};
-pub use tasks::TaskFailure;
+
+// The items of these modules can also be imported from the crate root, but are documented only once.
+#[doc(hidden)]
+pub use {config::*, connections::*, coordination::*, diagnostics::*, errors::*, events::*, streams::*};
+
+/// Types for configuring a node with a [`Builder`].
+pub mod config {
+    pub use meetpoint_proto::id::Fingerprint;
+    pub use meetpoint_proto::wire::Offer;
+    pub use meetpoint_proto::{ClusterNetwork, NetworkType, SeedAddr};
+
+    pub use crate::key::NodeKey;
+    pub use crate::node::text::Text;
+}
+
+/// Protocols, QUIC streams and other types for working with a [`Connection`].
+pub mod connections {
+    pub use bytes::Bytes;
+    pub use meetpoint_proto::access::Action;
+    pub use quinn::{RecvStream, SendStream, StreamId, VarInt};
+
+    pub use crate::api::peer_ref::PeerRef;
+    pub use crate::api::protocol::Protocol;
+}
+
+/// Rooms, in which nodes discover each other, and leases, which are distributed locks.
+pub mod coordination {
+    pub use crate::api::lease::{Lease, LeaseError};
+    pub use crate::api::room::{Room, RoomError, RoomEvent, RoomMember};
+}
+
+/// Paths, statistics and NAT detection.
+pub mod diagnostics {
+    pub use meetpoint_proto::explain::RelayLimit;
+    pub use meetpoint_proto::wire::StunServer;
+    pub use meetpoint_proto::{NatBehavior, NatDepth};
+
+    pub use crate::api::connection::ConnectionStats;
+    pub use crate::api::path_info::{Detour, PathInfo, PathKind};
+    pub use crate::network::netcheck::nat_behavior;
+    pub use crate::socket::mux::SocketStats;
+}
+
+/// Error types and their details.
+pub mod errors {
+    pub use meetpoint_proto::Code;
+    pub use meetpoint_proto::wire::Refusal;
+    pub use quinn::{
+        ClosedStream, ConnectionError, ReadError, ReadExactError, ReadToEndError, ResetError,
+        SendDatagramError, StoppedError, WriteError,
+    };
+
+    pub use crate::api::connect_error::WaitingFor;
+    pub use crate::api::undelivered::Undelivered;
+    pub use crate::key::KeyError;
+    pub use crate::network::egress::Blocked;
+    pub use crate::network::http::HttpError;
+    pub use crate::quic::{ConnectError as HandshakeError, ProtocolError};
+    pub use crate::server::stream::{OpenError, OpenStage};
+    pub use crate::server::url::UrlError;
+    #[doc(inline)]
+    pub use crate::tasks::TaskFailure;
+}
+
+/// The events that [`Node::events`] reports.
+pub mod events {
+    pub use meetpoint_proto::{EffectiveNetwork, Evidence, NetworkClass, Reachability};
+
+    pub use crate::api::event::{Classification, Event, Events, Peer};
+}
+
+/// The halves of a [`Stream`], and adapters for HTTP clients.
+pub mod streams {
+    #[cfg(feature = "tower")]
+    pub use crate::stream::Connector;
+    pub use crate::stream::{OwnedReadHalf, OwnedWriteHalf};
+}
+
+#[doc(hidden)]
+pub use {directory::Directory, sources::ServerError};
+
+// These items exist for the `meetpoint` binary and the cluster layer.
+#[doc(hidden)]
+pub use {
+    meetpoint_proto::wire::{MemberReport, MemberWork, ServiceWork},
+    server::examine::examine_server,
+    server::signed_request::SignedRequest,
+    server::stream::{ServerStream, open_private_stream, open_stream},
+    server::tls::Pins,
+    server::url::ServerUrl,
+};
+
+#[cfg(feature = "portmap")]
+#[doc(hidden)]
+pub use portmap::{PortMapping, port_mapping};

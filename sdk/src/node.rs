@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use meetpoint_proto::wire::{MemberReport, Offer};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId, Reachability};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::api::command::Command;
@@ -13,12 +14,13 @@ use crate::api::connect_error::ConnectError;
 #[cfg(doc)]
 use crate::api::connection::Connection;
 use crate::api::context::NodeContext;
+use crate::api::default_protocol::DefaultProtocol;
 use crate::api::dialer::Dialer;
 use crate::api::event::{Classification, Events, Peer};
-use crate::api::protocol::Protocol;
 use crate::api::shared::Shared;
 use crate::driver::Stage;
 use crate::node::addons::Addons;
+use crate::node::builder::Registered;
 use crate::node::shutdown::Shutdown;
 use crate::node::start_error::{StartError, parse_secrets};
 use crate::server::signed_request::SignedRequest;
@@ -38,11 +40,13 @@ pub(crate) mod start_error;
 #[cfg(test)]
 mod tests;
 pub(crate) mod text;
+pub(crate) mod transient;
 
 /// A member of a cluster, which can connect to other members and accept connections from them.
 ///
-/// Create a node with [`Node::builder`]. It runs in the background on the Tokio runtime that
-/// started it and reconnects automatically if it loses its connection to the server.
+/// Create a node with [`Node::builder`]. It runs on the Tokio runtime that started it, and on one
+/// background thread that all nodes of that runtime share. It reconnects automatically if it loses
+/// its connection to the server.
 ///
 /// `Node` is cheap to clone, and all clones refer to the same node.
 ///
@@ -55,8 +59,10 @@ pub(crate) mod text;
 ///
 /// After a drop, lingering normally happens in the background. However, if the node runs on a
 /// multi-threaded runtime and is dropped outside of a task, as at the end of `#[tokio::main]`, the
-/// drop blocks until the connections are closed. This prevents data from being lost when the
-/// runtime shuts down.
+/// drop blocks until the connections are closed.
+///
+/// If the runtime shuts down while the node is still running, the node shuts down too, and dropping
+/// the runtime blocks until the connections have lingered.
 ///
 /// # Examples
 ///
@@ -87,7 +93,8 @@ pub struct Node {
     name: Arc<str>,
     context: Arc<NodeContext>,
     /// The default protocol, used by [`Node::connect`] and [`Node::accept`].
-    protocol: Protocol,
+    pub(crate) protocol: DefaultProtocol,
+    pub(crate) registered: Arc<Mutex<Registered>>,
     addons: Arc<Addons>,
     mux: Arc<Mux>,
     stage: watch::Receiver<Stage>,
@@ -100,7 +107,8 @@ pub struct Node {
 struct Started {
     name: String,
     context: NodeContext,
-    protocol: Protocol,
+    protocol: DefaultProtocol,
+    registered: Registered,
     addons: Addons,
     mux: Arc<Mux>,
     stage: watch::Receiver<Stage>,
@@ -108,12 +116,13 @@ struct Started {
 
 impl Node {
     fn new(started: Started) -> Self {
-        let Started { name, context, protocol, addons, mux, stage } = started;
+        let Started { name, context, protocol, registered, addons, mux, stage } = started;
         let shutdown = Arc::new(Shutdown::new(context.dialer.clone(), context.cancel.clone()));
         Self {
             name: name.into(),
             context: context.into(),
             protocol,
+            registered: Arc::new(Mutex::new(registered)),
             addons: addons.into(),
             mux,
             stage,
@@ -440,6 +449,7 @@ impl Node {
     /// # Cancel safety
     ///
     /// This method is cancel safe. If it is canceled, the previous report remains in effect.
+    #[doc(hidden)]
     pub async fn report_members(&self, report: MemberReport) {
         let _ = self.commands().send(Command::Members(report)).await;
     }
@@ -559,7 +569,7 @@ impl Node {
     }
 
     pub(crate) fn dialer(&self) -> &Dialer {
-        self.protocol.dialer()
+        self.protocol.handle.dialer()
     }
 
     pub(crate) fn shared(&self) -> &Shared {

@@ -41,15 +41,20 @@ use crate::socket::batch::BatchingRuntime;
 use crate::socket::jumbo::{BASE_PACKET_LEN, JUMBO_PACKET_LEN};
 use crate::socket::mux::Mux;
 use crate::socket::paths::{PathTable, SyntheticAddr};
+use crate::tasks::Runtimes;
 
+mod abort;
 mod acceptor;
 pub(crate) mod allowlist;
 mod budget;
+pub(crate) mod close_reason;
 mod congestion;
 pub(crate) mod datagrams;
 mod error;
+mod handshake_queue;
 mod head_start;
 pub(crate) mod linger;
+pub(crate) mod phrases;
 mod protocols;
 mod raw_key;
 mod reset;
@@ -57,14 +62,17 @@ pub(crate) mod streams;
 mod watch;
 mod window;
 
+use abort::session::Abortable;
+pub(crate) use abort::session::SessionInfo;
 pub(crate) use acceptor::Acceptor;
 pub(crate) use budget::ReceiveLimits;
 use budget::{Budget, INITIAL_WINDOW};
-pub(crate) use congestion::close;
+pub(crate) use congestion::{Delivery, close, delivery};
 use datagrams::Backlog;
+use error::CLOSE_DONE;
 pub use error::ConnectError;
-use error::{BUSY, CLOSE_BUSY, CLOSE_DONE};
-pub(crate) use error::{CLOSE_LOST, DENIED, NOT_PERMITTED, is_turned_away};
+pub(crate) use error::{CLOSE_BUSY, CLOSE_LOST, CLOSE_NOT_ACCEPTED, is_turned_away};
+pub(crate) use handshake_queue::HandshakeQueue;
 pub(crate) use head_start::EarlyHandshake;
 pub use protocols::ProtocolError;
 use protocols::Protocols;
@@ -76,6 +84,8 @@ pub(crate) use window::StreamUse;
 
 /// The protocol of `Node::connect` and `Node::accept`.
 pub(crate) const DEFAULT_PROTOCOL: &str = "meetpoint/1";
+/// An alias of the default protocol that a node also accepts if its application does not.
+pub(crate) const PING_PROTOCOL: &str = "meetpoint-ping/1";
 
 /// TLS requires a name. It is not sent, and the peer is verified by its key.
 const SERVER_NAME: &str = "meetpoint.invalid";
@@ -129,13 +139,14 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// When a node that ends repeats the packets that close its connections.
 const CLOSE_REPEAT_DELAY: Duration = Duration::from_millis(10);
 
-/// Handshakes of accepted connections in progress; each is a few kilobytes.
-const MAX_HANDSHAKES: usize = 64;
+/// Handshakes of accepted connections in progress. This leaves room for those that a peer has
+/// abandoned, which keep their place until they time out.
+const MAX_HANDSHAKES: usize = 256;
 /// The packets that are kept for a handshake while it waits for its turn.
 const MAX_WAITING_HANDSHAKE_BYTES: u64 = 64 << 10;
 
 /// Streams of each kind that a peer may have open.
-const MAX_STREAMS: u32 = 256;
+const DEFAULT_MAX_STREAMS: u32 = 256;
 
 /// The unread bytes that one stream may hold. A larger window is faster on a long path, but fewer
 /// paused streams fit into a peer's [`budget`].
@@ -162,11 +173,16 @@ pub(crate) struct QuicLimits {
     /// How long a connection that has lost its path waits for another one.
     pub(crate) path_loss_timeout: Duration,
     pub(crate) receive: ReceiveLimits,
+    pub(crate) max_streams: u32,
 }
 
 impl Default for QuicLimits {
     fn default() -> Self {
-        Self { path_loss_timeout: PATH_LOSS_TIMEOUT, receive: ReceiveLimits::default() }
+        Self {
+            path_loss_timeout: PATH_LOSS_TIMEOUT,
+            receive: ReceiveLimits::default(),
+            max_streams: DEFAULT_MAX_STREAMS,
+        }
     }
 }
 
@@ -188,12 +204,15 @@ pub(crate) enum EndpointError {
 /// This node's QUIC endpoint: connects to peers that have a path, and accepts them.
 #[derive(Debug, Clone)]
 pub(crate) struct Quic {
+    pub(crate) runtimes: Arc<Runtimes>,
     endpoint: Endpoint,
+    mux: Arc<Mux>,
     paths: Arc<PathTable>,
     identity: Arc<CertifiedKey>,
     protocols: Arc<Protocols>,
     budget: Arc<Budget>,
     path_loss_timeout: Duration,
+    max_streams: u32,
     hurry: Arc<Notify>,
 }
 
@@ -204,7 +223,7 @@ impl Quic {
         mux: Arc<Mux>,
         key: &NodeKey,
         allowlist: Arc<PeerAllowlist>,
-        QuicLimits { path_loss_timeout, receive }: QuicLimits,
+        QuicLimits { path_loss_timeout, receive, max_streams }: QuicLimits,
     ) -> Result<(Self, Acceptor), EndpointError> {
         let identity = raw_key::certified_key(key)?;
         let paths = Arc::clone(mux.paths());
@@ -216,16 +235,34 @@ impl Quic {
             identity: Arc::clone(&identity),
             allowlist: Arc::clone(&allowlist),
             idle_timeout: watch::idle_timeout(path_loss_timeout),
+            max_streams,
         };
         // An error of the settings has to be known now, and not when the first protocol is accepted.
         settings.config(vec![DEFAULT_PROTOCOL.into()], PathProfile::default())?;
         let hurry = Arc::new(Notify::new());
-        let runtime = Arc::new(BatchingRuntime { socket: Arc::clone(&mux), hurry: Arc::clone(&hurry) });
-        let endpoint = Endpoint::new_with_abstract_socket(config, None, mux, runtime)?;
+        let runtimes = Runtimes::current()?;
+        let runtime = Arc::new(BatchingRuntime {
+            socket: Arc::clone(&mux),
+            hurry: Arc::clone(&hurry),
+            runtimes: Arc::clone(&runtimes),
+        });
+        let endpoint = Endpoint::new_with_abstract_socket(config, None, Arc::<Mux>::clone(&mux), runtime)?;
         let protocols = Arc::new(Protocols::new(endpoint.clone(), settings));
         let acceptor = Acceptor::new(endpoint.clone(), Arc::clone(&paths), allowlist, Arc::clone(&protocols));
         let budget = Arc::new(Budget::new(receive));
-        Ok((Self { endpoint, paths, identity, protocols, budget, path_loss_timeout, hurry }, acceptor))
+        let quic = Self {
+            runtimes,
+            endpoint,
+            mux,
+            paths,
+            identity,
+            protocols,
+            budget,
+            path_loss_timeout,
+            max_streams,
+            hurry,
+        };
+        Ok((quic, acceptor))
     }
 
     /// Accepts peers' connections of a protocol, for as long as the result is held.
@@ -256,12 +293,14 @@ impl Quic {
         protocol: &[u8],
         liveness: Liveness,
     ) -> Result<Connection, ConnectError> {
-        self.connect_from(None, peer, rtt, protocol, liveness).await
+        self.connect_from(&HandshakeQueue::new(), None, peer, rtt, protocol, liveness).await
     }
 
-    /// Like [`Quic::connect`], but continues the `early` handshake if possible.
+    /// Like [`Quic::connect`], but waits in the peer's `queue`, and continues the `early` handshake
+    /// if possible.
     pub(crate) async fn connect_from(
         &self,
+        queue: &HandshakeQueue,
         early: Option<EarlyHandshake>,
         peer: &NodeId,
         rtt: Duration,
@@ -286,9 +325,13 @@ impl Quic {
                     .map_or_else(|| self.endpoint.connect_with(config.clone(), addr, SERVER_NAME), Ok)
                     .map_err(|_endpoint_stopped| ConnectError::Closing)?;
                 let replaced = async {
-                    sleep(STALE_AFTER.max(rtt * STALE_ROUNDS)).await;
-                    self.paths.wait_for_route_change(peer, route).await;
-                    self.paths.wait_for_path(peer).await;
+                    // While other handshakes complete, this one is only slow.
+                    let mut completed = None;
+                    while completed.replace(queue.completed()) != Some(queue.completed()) {
+                        sleep(STALE_AFTER.max(rtt * STALE_ROUNDS)).await;
+                        self.paths.wait_for_route_change(peer, route).await;
+                        self.paths.wait_for_path(peer).await;
+                    }
                 };
                 tokio::select! {
                     biased;
@@ -297,7 +340,10 @@ impl Quic {
                 }
             }
         };
-        timeout(ALL_HANDSHAKES_TIMEOUT, handshakes).await.map_err(|_elapsed| ConnectError::TimedOut)?
+        let limited = async {
+            timeout(ALL_HANDSHAKES_TIMEOUT, handshakes).await.unwrap_or(Err(ConnectError::TimedOut))
+        };
+        queue.run(limited).await
     }
 
     /// Waits until the peer of a connection is lost, and returns the reason.
@@ -320,7 +366,7 @@ impl Quic {
         let Some(reservation) = self.budget.admit(peer) else {
             tracing::debug!(%peer, "receive budget is exhausted; closing the new connection");
             // All versions recognize this reason, and report the data that they sent as undelivered.
-            connection.close(CLOSE_BUSY, BUSY);
+            close(&connection, CLOSE_BUSY, phrases::BUSY);
             return Err(ConnectError::OverBudget);
         };
 
@@ -336,13 +382,18 @@ impl Quic {
         self.endpoint.open_connections() > 0
     }
 
+    /// Sets whether handshakes for the default protocol are rejected.
+    pub(crate) fn reject_default_protocol(&self, is_rejected: bool) {
+        self.protocols.reject_default(is_rejected);
+    }
+
     /// Refuses the handshakes of all peers from now on.
     pub(crate) fn stop_accepting(&self) {
         self.protocols.stop();
     }
 
     /// Closes all connections as lost, without waiting.
-    pub(crate) fn abort(&self, reason: &str) {
+    pub(crate) fn abort_all(&self, reason: &str) {
         self.endpoint.close(CLOSE_LOST, reason.as_bytes());
     }
 
@@ -371,10 +422,11 @@ impl Quic {
     ) -> Result<ClientConfig, EndpointError> {
         let mut tls = raw_key::client_config(&self.identity, *peer)?;
         tls.alpn_protocols = vec![protocol.to_vec()];
-        let mut config = ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls)?));
+        let mut config = ClientConfig::new(Arc::new(Abortable(Arc::new(QuicClientConfig::try_from(tls)?))));
         let idle_timeout =
             liveness.idle_timeout.unwrap_or_else(|| watch::idle_timeout(self.path_loss_timeout));
-        let mut transport = transport_config(idle_timeout, PathProfile::of(&self.paths, peer));
+        let mut transport =
+            transport_config(idle_timeout, self.max_streams, PathProfile::of(&self.paths, peer));
         transport
             .keep_alive_interval(Some(liveness.keep_alive))
             .initial_rtt(rtt.clamp(MIN_INITIAL_RTT, MAX_INITIAL_RTT));
@@ -389,17 +441,19 @@ struct ServerSettings {
     identity: Arc<CertifiedKey>,
     allowlist: Arc<PeerAllowlist>,
     idle_timeout: Duration,
+    max_streams: u32,
 }
 
 impl ServerSettings {
     fn config(&self, protocols: Vec<Vec<u8>>, path: PathProfile) -> Result<ServerConfig, EndpointError> {
         let mut tls = raw_key::server_config(&self.identity, Arc::clone(&self.allowlist))?;
         tls.alpn_protocols = protocols;
-        let mut config = ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(tls)?));
+        let mut config =
+            ServerConfig::with_crypto(Arc::new(Abortable(Arc::new(QuicServerConfig::try_from(tls)?))));
         let mut tokens = ValidationTokenConfig::default();
         // QUIC need not validate addresses, because a handshake only completes on a verified path.
         tokens.sent(0);
-        let mut transport = transport_config(self.idle_timeout, path);
+        let mut transport = transport_config(self.idle_timeout, self.max_streams, path);
         transport.initial_rtt(ACCEPT_INITIAL_RTT);
         config
             .transport_config(Arc::new(transport))
@@ -426,7 +480,7 @@ impl PathProfile {
 }
 
 /// The shorter idle timeout of both sides counts (RFC 9000, section 10.1).
-fn transport_config(idle_timeout: Duration, path: PathProfile) -> TransportConfig {
+fn transport_config(idle_timeout: Duration, max_streams: u32, path: PathProfile) -> TransportConfig {
     let stream_window = if path.is_short { SHORT_PATH_STREAM_WINDOW } else { LONG_PATH_STREAM_WINDOW };
     let mut config = TransportConfig::default();
     let idle_ms = u32::try_from(idle_timeout.as_millis()).unwrap_or(u32::MAX);
@@ -438,8 +492,8 @@ fn transport_config(idle_timeout: Duration, path: PathProfile) -> TransportConfi
         .congestion_controller_factory(Arc::new(congestion::Factory))
         .time_threshold(LOSS_TIME_THRESHOLD)
         .packet_threshold(LOSS_PACKET_THRESHOLD)
-        .max_concurrent_bidi_streams(MAX_STREAMS.into())
-        .max_concurrent_uni_streams(MAX_STREAMS.into())
+        .max_concurrent_bidi_streams(max_streams.into())
+        .max_concurrent_uni_streams(max_streams.into())
         .stream_receive_window(stream_window.into())
         .receive_window(VarInt::from_u64(INITIAL_WINDOW).unwrap_or(VarInt::MAX))
         .send_window((stream_window + EXTRA_SEND_WINDOW).into())

@@ -8,32 +8,34 @@
 use std::io;
 use std::time::Duration;
 
+use futures_util::stream::{StreamExt as _, unfold};
 use meetpoint_proto::{Code, NodeId};
-use tokio::time::timeout;
 
 use crate::api::connect_error::ConnectError;
+use crate::api::dialer::Wait;
 use crate::api::peer_ref::PeerRef;
-use crate::api::permit::STREAM_PREFIX;
 use crate::api::protocol::Protocol;
+use crate::api::service;
 use crate::node::Node;
-use crate::quic::{ConnectError as HandshakeError, ProtocolError};
+use crate::quic::ConnectError as HandshakeError;
+use crate::quic::close_reason::{CloseReason, StreamClosed};
 
 #[cfg(feature = "axum")]
 mod axum;
 mod duplex;
+mod halves;
+#[cfg(feature = "tonic")]
+mod tonic;
 #[cfg(feature = "tower")]
 mod tower;
 
 pub use duplex::Stream;
+pub use halves::{OwnedReadHalf, OwnedWriteHalf};
 #[cfg(feature = "tower")]
 pub use tower::Connector;
 
-/// Maximum number of incoming streams that can wait for [`Listener::accept`].
-const BACKLOG: usize = 1024;
-/// Timeout for [`Node::dial`], which leaves enough time for an introduction and a handshake.
+/// How long [`Node::dial`] waits for a path. The handshake has its own timeout.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum length of a service name, which becomes part of the protocol name.
-const MAX_SERVICE_LEN: usize = 200;
 
 /// The authenticated identity of the node at the other end of a [`Stream`].
 ///
@@ -100,17 +102,27 @@ impl Listener {
     /// [`NotConnected`]: std::io::ErrorKind::NotConnected
     pub async fn accept(&self) -> io::Result<(Stream, PeerIdentity)> {
         let Some(connection) = self.protocol.accept().await else {
-            let reason = self.node.dialer().connections.end_reason().unwrap_or_default();
-            return Err(io::Error::new(io::ErrorKind::NotConnected, reason));
+            let text = self.node.dialer().connections.end_reason().unwrap_or_default().to_owned();
+            let reason = CloseReason::from_own_phrase(&text).unwrap_or(CloseReason::NodeEnded);
+            return Err(io::Error::new(io::ErrorKind::NotConnected, StreamClosed { reason, text }));
         };
-        let peer = PeerIdentity {
-            id: connection.peer(),
-            name: connection.peer_name().to_owned(),
-            capabilities: connection.peer_capabilities().to_vec(),
-            owner: connection.peer_owner().map(str::to_owned),
-            tags: connection.peer_tags().to_vec(),
-        };
-        Ok((Stream::new(self.node.clone(), connection), peer))
+
+        let stream = Stream::new(self.node.clone(), connection);
+        let peer = stream.peer();
+        Ok((stream, peer))
+    }
+
+    /// Converts the listener into an asynchronous sequence of incoming streams, which ends when the
+    /// node shuts down.
+    ///
+    /// With the `tonic` feature, you can pass the result to tonic's `serve_with_incoming`. The items
+    /// are results because such servers expect them, but they are never errors.
+    pub fn into_incoming(self) -> impl futures_util::Stream<Item = io::Result<Stream>> + Send + Unpin {
+        let incoming = unfold(self, |listener| async {
+            let (stream, _peer) = listener.accept().await.ok()?;
+            Some((Ok(stream), listener))
+        });
+        incoming.fuse().boxed()
     }
 }
 
@@ -138,7 +150,7 @@ impl Node {
     /// let listener = node.listen("echo")?;
     /// while let Ok((stream, _peer)) = listener.accept().await {
     ///     tokio::spawn(async move {
-    ///         let (mut reader, mut writer) = tokio::io::split(stream);
+    ///         let (mut reader, mut writer) = stream.into_split();
     ///         tokio::io::copy(&mut reader, &mut writer).await
     ///     });
     /// }
@@ -151,23 +163,20 @@ impl Node {
     /// [`Other`]: std::io::ErrorKind::Other
     /// [`TcpListener::bind`]: tokio::net::TcpListener::bind
     pub fn listen(&self, service: &str) -> io::Result<Listener> {
-        match Protocol::with_backlog(&protocol_of(service)?, BACKLOG, self.dialer().clone()) {
-            Ok(protocol) => Ok(Listener { protocol, node: self.clone() }),
-            Err(ProtocolError::InUse) => {
-                let text = format!(
-                    "this node is already listening for service {service:?}; drop the existing listener \
-                     first"
-                );
-                Err(io::Error::new(io::ErrorKind::AddrInUse, text))
-            }
-            Err(error) => Err(io::Error::other(error)),
-        }
+        let registered = self.registered.lock().services.remove(service);
+        let protocol = registered.map_or_else(|| service::register(service, self.dialer().clone()), Ok)?;
+
+        self.protocol.on_listen();
+        Ok(Listener { protocol, node: self.clone() })
     }
 
     /// Opens a byte stream to a service on a peer.
     ///
     /// This is the equivalent of [`TcpStream::connect`]. You can specify the peer by name or by ID.
     /// It must be online and must have called [`Node::listen`] with the same service name.
+    ///
+    /// If you dial the same peer many times concurrently, the calls are queued. They do not time out
+    /// while earlier ones are completing.
     ///
     /// # Errors
     ///
@@ -178,9 +187,10 @@ impl Node {
     ///   the attempt failed for a reason not listed here.
     /// - [`HostUnreachable`] if no path to the peer was found.
     /// - [`PermissionDenied`] if access rules do not allow this node to use the service.
-    /// - [`TimedOut`] if the handshake timed out, or if the whole attempt took more than 30
-    ///   seconds.
+    /// - [`TimedOut`] if the handshake timed out, or if there was no path after 30 seconds.
     /// - [`NotConnected`] if this node has shut down.
+    ///
+    /// Use [`is_transient`](crate::is_transient) to decide whether to try again.
     ///
     /// # Panics
     ///
@@ -212,24 +222,38 @@ impl Node {
     /// [`TcpStream::connect`]: tokio::net::TcpStream::connect
     /// [`TimedOut`]: std::io::ErrorKind::TimedOut
     pub async fn dial(&self, peer: impl Into<PeerRef>, service: &str) -> io::Result<Stream> {
-        let protocol = protocol_of(service)?;
-        let Ok(connected) = timeout(DIAL_TIMEOUT, self.dialer().connect(&protocol, peer.into(), false)).await
-        else {
-            let cause = self.server_error().unwrap_or_else(|| "not yet connected to the server".to_owned());
-            let text = format!("connection timed out after {} s: {cause}", DIAL_TIMEOUT.as_secs());
-            return Err(io::Error::new(io::ErrorKind::TimedOut, text));
-        };
+        self.dial_with(peer.into(), service, Wait::AtMost(DIAL_TIMEOUT)).await
+    }
+
+    /// Opens a byte stream to a service on a peer, waiting for the peer to come online if necessary.
+    ///
+    /// There is no time limit, so use [`tokio::time::timeout`] if you need one. Once the peer is
+    /// online, it has about three seconds to start listening. A peer that takes longer should use
+    /// [`Builder::listen`](crate::Builder::listen).
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Node::dial`], except that it waits if the peer is offline or this
+    /// node is disconnected from the server.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> std::io::Result<()> {
+    /// let stream = node.dial_when_present("bob", "mail").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn dial_when_present(&self, peer: impl Into<PeerRef>, service: &str) -> io::Result<Stream> {
+        self.dial_with(peer.into(), service, Wait::ForPeer).await
+    }
+
+    async fn dial_with(&self, peer: PeerRef, service: &str, wait: Wait) -> io::Result<Stream> {
+        let protocol = service::protocol_of(service)?;
+        let connected = self.dialer().connect(&protocol, peer, wait).await;
         let connection = connected.map_err(|error| io::Error::new(kind_of(&error), error))?;
         Ok(Stream::new(self.clone(), connection))
     }
-}
-
-fn protocol_of(service: &str) -> io::Result<String> {
-    if service.is_empty() || service.len() > MAX_SERVICE_LEN {
-        let text = format!("invalid service name {service:?}: must be 1 to {MAX_SERVICE_LEN} bytes long");
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
-    }
-    Ok(format!("{STREAM_PREFIX}{service}"))
 }
 
 fn kind_of(error: &ConnectError) -> io::ErrorKind {
@@ -239,7 +263,9 @@ fn kind_of(error: &ConnectError) -> io::ErrorKind {
             io::ErrorKind::PermissionDenied
         }
         ConnectError::Handshake(HandshakeError::NoPath) => io::ErrorKind::HostUnreachable,
-        ConnectError::Handshake(HandshakeError::TimedOut) => io::ErrorKind::TimedOut,
+        ConnectError::TimedOut(_) | ConnectError::Handshake(HandshakeError::TimedOut) => {
+            io::ErrorKind::TimedOut
+        }
         ConnectError::Handshake(HandshakeError::OverBudget) => io::ErrorKind::OutOfMemory,
         ConnectError::NodeEnded | ConnectError::Handshake(HandshakeError::Closing) => {
             io::ErrorKind::NotConnected

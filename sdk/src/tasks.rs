@@ -27,6 +27,10 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+mod runtimes;
+
+pub(crate) use runtimes::Runtimes;
+
 /// How long after an essential task has returned its owner may begin to shut down, for the return to count as part of the shutdown. Both
 /// react to the same cause, such as a closed channel, in any order.
 const SHUTDOWN_NOTICE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -60,13 +64,13 @@ pub struct Tasks {
     running: TaskTracker,
     cancel: CancellationToken,
     owner: Arc<Owner>,
+    /// The application may cause a spawn from any thread.
+    runtime: Handle,
 }
 
 /// The state that all groups of one owner share.
 #[derive(Debug)]
 struct Owner {
-    /// The application may cause a spawn from any thread.
-    runtime: Handle,
     failure: OnceLock<TaskFailure>,
     failed: CancellationToken,
     shutting_down: CancellationToken,
@@ -81,18 +85,27 @@ impl Tasks {
     #[must_use]
     pub fn in_current_runtime() -> Self {
         let owner = Owner {
-            runtime: Handle::current(),
             failure: OnceLock::new(),
             failed: CancellationToken::new(),
             shutting_down: CancellationToken::new(),
         };
-        Self { running: TaskTracker::new(), cancel: CancellationToken::new(), owner: Arc::new(owner) }
+        Self {
+            running: TaskTracker::new(),
+            cancel: CancellationToken::new(),
+            owner: Arc::new(owner),
+            runtime: Handle::current(),
+        }
     }
 
     /// Creates another group with the same owner, which is canceled and awaited separately.
     #[must_use]
     pub fn new_group(&self) -> Self {
-        Self { running: TaskTracker::new(), cancel: CancellationToken::new(), owner: Arc::clone(&self.owner) }
+        Self { running: TaskTracker::new(), cancel: CancellationToken::new(), ..self.clone() }
+    }
+
+    /// Returns a handle to this group that spawns its tasks on `runtime`.
+    pub(crate) fn on(&self, runtime: &Handle) -> Self {
+        Self { runtime: runtime.clone(), ..self.clone() }
     }
 
     /// Spawns a task that must run for the lifetime of its owner.
@@ -139,7 +152,7 @@ impl Tasks {
     }
 
     fn start(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<Option<()>> {
-        self.running.spawn_on(self.cancel.clone().run_until_cancelled_owned(task), &self.owner.runtime)
+        self.running.spawn_on(self.cancel.clone().run_until_cancelled_owned(task), &self.runtime)
     }
 
     /// Runs the owner's main loop until it returns or a task fails, and then marks the owner as
@@ -197,7 +210,7 @@ impl Tasks {
 
     /// Whether the calling thread may block without stopping any task: the runtime has threads of its own, and the caller is no task.
     pub(crate) fn run_while_this_thread_blocks(&self) -> bool {
-        self.owner.runtime.runtime_flavor() == RuntimeFlavor::MultiThread && tokio::task::try_id().is_none()
+        self.runtime.runtime_flavor() == RuntimeFlavor::MultiThread && tokio::task::try_id().is_none()
     }
 
     /// The number of running tasks in this group.

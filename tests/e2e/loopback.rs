@@ -1,8 +1,10 @@
 //! The real binary and the SDK on loopback: on any Linux machine, without privileges.
 
+mod accepting;
 mod addon_rules;
 mod at_rest;
 mod blocks;
+mod close_reasons;
 mod cluster_commands;
 mod command;
 mod deployments;
@@ -20,10 +22,12 @@ mod power;
 mod protocols;
 mod proxy;
 mod reach;
+mod runtime_shutdown;
 mod sdk;
 mod secret;
 mod seeds;
 mod servers;
+mod streams;
 mod survival;
 mod trace;
 mod turns;

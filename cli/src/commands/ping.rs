@@ -57,7 +57,7 @@ struct PingResults {
 /// Connects and pings.
 async fn meet(args: &PingArgs, node: &Node) -> Result<PingResults, Failure> {
     let pinging = async {
-        let connecting = tokio::time::timeout(args.timeout, node.connect(args.peer.as_str())).await;
+        let connecting = tokio::time::timeout(args.timeout, node.connect_for_ping(&args.peer)).await;
         let late =
             |_| Failure::failed(format!("{} {TIMEOUT_HINT}", join::late(node, &args.peer, args.timeout)));
         let failed = |error| Failure::failed(join::no_path(node, &args.peer, &error));
@@ -74,7 +74,7 @@ async fn meet(args: &PingArgs, node: &Node) -> Result<PingResults, Failure> {
         }
         let path = connection.path().borrow().kind;
         let why = (path == PathKind::Relayed).then(|| node.explain(args.peer.as_str()));
-        let closed = connection.close_reason().map(|reason| reason.to_string());
+        let closed = connection.reason().map(|reason| reason.to_string());
         Ok(PingResults { path, why, closed, times })
     };
     tokio::select! {

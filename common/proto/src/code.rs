@@ -311,6 +311,38 @@ codes! {
     TooManyRooms = "too_many_rooms", "the node has reached its limit of 32 rooms; leave a room first";
 }
 
+impl Code {
+    /// Returns `true` if the same request may succeed later without a change of configuration.
+    #[must_use]
+    pub const fn is_transient(self) -> bool {
+        matches!(
+            self,
+            Self::ApprovalPending
+                | Self::ClusterChanged
+                | Self::HandshakeTimeout
+                | Self::NoCandidates
+                | Self::NoPath
+                | Self::PassExpired
+                | Self::PeerOffline
+                | Self::RateLimited
+                | Self::Renamed
+                | Self::RoomFull
+                | Self::SeedInvited
+                | Self::SeedUnreachable
+                | Self::SeedUnresolved
+                | Self::ServerFull
+                | Self::SessionRevoked
+                | Self::Shutdown
+                | Self::SourceFull
+                | Self::Storage
+                | Self::TooManyIntroductions
+                | Self::TooSlow
+                // With access rules, the server reports an offline peer as unknown.
+                | Self::UnknownPeer
+        )
+    }
+}
+
 impl fmt::Display for Code {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.as_str())

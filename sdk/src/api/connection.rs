@@ -7,7 +7,7 @@ use bytes::Bytes;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::access::Action;
 use meetpoint_proto::explain::{RateLimited, RelayLimit};
-use quinn::{ConnectionError, RecvStream, SendDatagramError, SendStream, VarInt};
+use quinn::{ConnectionError, RecvStream, SendDatagramError, SendStream};
 use tokio::sync::watch;
 use tokio_util::sync::DropGuard;
 
@@ -17,6 +17,8 @@ use super::permit::denied;
 use crate::quic::datagrams::mark;
 use crate::quic::max_datagram_len;
 use crate::socket::paths::PathTable;
+
+mod close;
 
 /// An encrypted and authenticated QUIC connection to a peer.
 ///
@@ -38,7 +40,7 @@ use crate::socket::paths::PathTable;
 ///
 /// The network path to the peer can change at any time without interrupting streams. Use
 /// [`Connection::path`] to observe it. If there is no path for longer than
-/// [`Builder::path_loss_timeout`], the connection closes with [`ConnectionError::LocallyClosed`].
+/// [`Builder::path_loss_timeout`], the connection closes with [`CloseReason::PathLost`].
 ///
 /// # Examples
 ///
@@ -55,6 +57,7 @@ use crate::socket::paths::PathTable;
 /// ```
 ///
 /// [`Builder::path_loss_timeout`]: crate::Builder::path_loss_timeout
+/// [`CloseReason::PathLost`]: crate::CloseReason::PathLost
 /// [`Node::accept`]: crate::Node::accept
 /// [`Node::connect`]: crate::Node::connect
 /// [`Protocol`]: crate::Protocol
@@ -365,8 +368,8 @@ impl Connection {
     /// Opens a bidirectional stream.
     ///
     /// The peer is not notified until you send data on the stream, so write to the [`SendStream`]
-    /// before you wait for a response. If this node already has 256 bidirectional streams open on
-    /// the connection, the call waits until one of them closes.
+    /// before you wait for a response. If the peer's [stream limit](crate::Builder::max_streams) is
+    /// reached, the call waits until another stream closes.
     ///
     /// # Errors
     ///
@@ -390,13 +393,14 @@ impl Connection {
     /// # }
     /// ```
     pub async fn open_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
-        self.state.quic.open_bi().await.inspect(|(send, _)| self.state.streams.track(send))
+        let State { quic, streams, blocked_opens, .. } = self.state();
+        blocked_opens.watch(quic.open_bi()).await.inspect(|(send, _)| streams.track(quic, send))
     }
 
     /// Opens a unidirectional stream for sending data to the peer.
     ///
-    /// The peer is not notified until you send data on the stream. If this node already has 256
-    /// unidirectional streams open on the connection, the call waits until one of them closes.
+    /// The peer is not notified until you send data on the stream. If the peer's [stream
+    /// limit](crate::Builder::max_streams) is reached, the call waits until another stream closes.
     ///
     /// # Errors
     ///
@@ -418,7 +422,8 @@ impl Connection {
     /// # }
     /// ```
     pub async fn open_uni(&self) -> Result<SendStream, ConnectionError> {
-        self.state.quic.open_uni().await.inspect(|send| self.state.streams.track(send))
+        let State { quic, streams, blocked_opens, .. } = self.state();
+        blocked_opens.watch(quic.open_uni()).await.inspect(|send| streams.track(quic, send))
     }
 
     /// Waits for the next bidirectional stream opened by the peer.
@@ -451,7 +456,8 @@ impl Connection {
     /// # }
     /// ```
     pub async fn accept_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
-        self.state.quic.accept_bi().await.inspect(|(send, _)| self.state.streams.track(send))
+        let State { quic, streams, .. } = self.state();
+        quic.accept_bi().await.inspect(|(send, _)| streams.track(quic, send))
     }
 
     /// Waits for the next unidirectional stream opened by the peer.
@@ -480,7 +486,8 @@ impl Connection {
     /// # }
     /// ```
     pub async fn accept_uni(&self) -> Result<RecvStream, ConnectionError> {
-        self.state.quic.accept_uni().await
+        let State { quic, streams, .. } = self.state();
+        quic.accept_uni().await.inspect(|_| streams.track_receiver(quic))
     }
 
     /// Sends an unreliable datagram to the peer.
@@ -587,119 +594,5 @@ impl Connection {
     #[must_use]
     pub fn waiting_datagram_bytes(&self) -> usize {
         self.state.outgoing.len()
-    }
-
-    /// Closes the connection immediately.
-    ///
-    /// Data that the peer has not yet received may be lost. To deliver it first, use
-    /// [`Connection::close_gracefully`]. The peer receives `code` and `reason` in
-    /// [`ConnectionError::ApplicationClosed`]. The call has no effect if the connection is already
-    /// closed.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(connection: meetpoint::Connection)
-    /// # -> Result<(), Box<dyn std::error::Error>> {
-    /// connection.close(1, "unsupported request");
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn close(&self, code: u32, reason: &str) {
-        self.state.close(VarInt::from_u32(code), reason);
-    }
-
-    /// Closes the connection after delivering the data that has already been written.
-    ///
-    /// The connection stops accepting new data on all of its streams,
-    /// [waits](crate::Builder::linger) for the peer to acknowledge the outstanding data, and then
-    /// closes, even if other handles to it still exist. Afterward, you can call
-    /// [`Node::undelivered`] to check whether any data may have been lost.
-    ///
-    /// # Cancel safety
-    ///
-    /// This method is cancel safe. Once it has been polled, the connection continues to close in
-    /// the background even if the future is dropped.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(connection: meetpoint::Connection)
-    /// # -> Result<(), Box<dyn std::error::Error>> {
-    /// let mut send = connection.open_uni().await?;
-    /// send.write_all(b"goodbye").await?;
-    /// send.finish()?;
-    ///
-    /// connection.close_gracefully().await;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// [`Node::undelivered`]: crate::Node::undelivered
-    pub async fn close_gracefully(&self) {
-        self.state.closing.cancel();
-        self.state.ended.cancelled().await;
-    }
-
-    /// Returns the reason this side closed the connection.
-    ///
-    /// [`ConnectionError::LocallyClosed`] does not include a cause, so this method provides one,
-    /// such as "all paths to the peer were lost" or "the node was dropped". Returns `None` if the
-    /// connection is still open or was closed with a different error.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(connection: meetpoint::Connection)
-    /// # -> Result<(), Box<dyn std::error::Error>> {
-    /// let error = connection.closed().await;
-    /// match connection.local_close_reason() {
-    ///     Some(reason) => println!("closed locally: {reason}"),
-    ///     None => println!("closed: {error}"),
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    #[must_use]
-    pub fn local_close_reason(&self) -> Option<&str> {
-        self.state.local_close_reason()
-    }
-
-    /// Returns the reason the connection was closed, or `None` if it is still open.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node, mut connection: meetpoint::Connection)
-    /// # -> Result<(), Box<dyn std::error::Error>> {
-    /// if connection.close_reason().is_some() {
-    ///     connection = node.connect(connection.peer()).await?;
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    #[must_use]
-    pub fn close_reason(&self) -> Option<ConnectionError> {
-        self.state.quic.close_reason()
-    }
-
-    /// Waits until the connection is closed and returns the reason.
-    ///
-    /// # Cancel safety
-    ///
-    /// This method is cancel safe.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(connection: meetpoint::Connection)
-    /// # -> Result<(), Box<dyn std::error::Error>> {
-    /// let reason = connection.closed().await;
-    /// println!("{} disconnected: {reason}", connection.peer_name());
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub async fn closed(&self) -> ConnectionError {
-        self.state.quic.closed().await
     }
 }

@@ -12,18 +12,20 @@ use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::command::{Command, HeadStart};
-use super::connect_error::ConnectError;
+use super::connect_error::{ConnectError, WaitingFor};
 use super::connection::Connection;
 use super::event::{Event, Events};
-use super::lifetime::{Connections, State, Supervisor};
+use super::lifetime::{Connections, State};
 use super::path_info::{PathInfo, PathKind};
 use super::peer_ref::PeerRef;
 use super::permit::{Direction, STREAM_PREFIX, allows};
 use super::shared::{PeerUse, Shared};
-use crate::quic::{CLOSE_LOST, ConnectError as QuicError, Liveness, NOT_PERMITTED, Quic, StreamUse};
+use super::supervisor::Supervisor;
+use crate::quic::phrases::NOT_PERMITTED;
+use crate::quic::{CLOSE_LOST, ConnectError as QuicError, Liveness, Quic, StreamUse};
 use crate::tasks::{SyncBoxFuture, Tasks};
 use crate::trace::Span;
 
@@ -33,6 +35,17 @@ use crate::trace::Span;
 const MAX_HANDSHAKE_RETRIES: u32 = 30;
 const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How long a connection attempt waits before its handshake starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wait {
+    /// Until the server has responded and the search for a path has finished.
+    ForServer,
+    /// The same, but with a time limit.
+    AtMost(Duration),
+    /// Also until the peer is online.
+    ForPeer,
+}
+
 /// Finds paths to peers and opens connections over them. Shared by all protocols of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {
@@ -41,7 +54,10 @@ pub(crate) struct Dialer {
     pub(crate) commands: mpsc::Sender<Command>,
     requests: Arc<AtomicU32>,
     pub(crate) quic: Quic,
+    /// Spawns tasks on the application's runtime.
     pub(crate) tasks: Tasks,
+    /// Spawns tasks that must keep running while that runtime shuts down.
+    pub(crate) background: Tasks,
     pub(crate) connections: Arc<Connections>,
 }
 
@@ -51,10 +67,12 @@ impl Dialer {
         shared: Arc<Shared>,
         commands: mpsc::Sender<Command>,
         quic: Quic,
-        tasks: Tasks,
         connections: Arc<Connections>,
     ) -> Self {
-        Self { id, shared, commands, requests: Arc::new(AtomicU32::new(1)), quic, tasks, connections }
+        let requests = Arc::new(AtomicU32::new(1));
+        let tasks = Tasks::in_current_runtime();
+        let background = tasks.on(&quic.runtimes.background);
+        Self { id, shared, commands, requests, quic, tasks, background, connections }
     }
 
     /// Allocates an ID for a request to the driver.
@@ -68,14 +86,14 @@ impl Dialer {
         &'a self,
         protocol: &'a str,
         peer: PeerRef,
-        wait: bool,
+        wait: Wait,
     ) -> SyncBoxFuture<'a, Result<Connection, ConnectError>> {
         Box::pin(async move {
             let span = Span::client("connect");
             let connecting = async {
                 match wait {
-                    true => self.connect_when_present(protocol, &peer, &span).await,
-                    false => self.try_connect(protocol, &peer, false, &span).await,
+                    Wait::ForPeer => self.connect_when_present(protocol, &peer, &span).await,
+                    _ => self.try_connect(protocol, &peer, wait, &span).await,
                 }
             };
             let outcome = self.connections.ending.run_until_cancelled(connecting).await;
@@ -110,13 +128,13 @@ impl Dialer {
             let outcome = tokio::select! {
                 biased;
                 never = watching => never,
-                outcome = self.try_connect(protocol, peer, true, span) => outcome,
+                outcome = self.try_connect(protocol, peer, Wait::ForPeer, span) => outcome,
             };
             match outcome {
                 // The failure belongs to the peer's previous session, so wait for it to rejoin.
                 Err(ConnectError::Refused(_) | ConnectError::Handshake(_)) if has_left => {}
-                Err(ConnectError::Handshake(QuicError::Refused | QuicError::Lost(_) | QuicError::NoPath))
-                    if retries < MAX_HANDSHAKE_RETRIES =>
+                Err(ConnectError::Handshake(error))
+                    if retries < MAX_HANDSHAKE_RETRIES && may_be_starting_or_leaving(&error, protocol) =>
                 {
                     retries += 1;
                     sleep(HANDSHAKE_RETRY_INTERVAL).await;
@@ -130,7 +148,7 @@ impl Dialer {
         &self,
         protocol: &str,
         peer: &PeerRef,
-        wait: bool,
+        wait: Wait,
         span: &Span,
     ) -> Result<Connection, ConnectError> {
         let (reply, mut answer) = oneshot::channel();
@@ -138,19 +156,27 @@ impl Dialer {
         // Older servers match names case-sensitively, so use the casing that the peer registered.
         let word = self.shared.spelling(trim(&peer.0));
         let _traced = self.shared.traced_connects.note(&word, span);
-        let command = Command::Connect { peer: word.clone(), wait, reply, head_start };
+        let command = Command::Connect { peer: word.clone(), wait: wait == Wait::ForPeer, reply, head_start };
         self.commands.send(command).await.map_err(|_| ConnectError::NodeEnded)?;
 
         let mut early = None;
-        let answer = tokio::select! {
-            biased;
-            answer = &mut answer => answer,
-            Ok(HeadStart { peer, permit, rtt }) = may_start => {
-                if allows(&permit, Direction::Outbound, protocol) {
-                    early = self.quic.start_early(peer, rtt, protocol.as_bytes());
+        let finding = async {
+            tokio::select! {
+                biased;
+                answer = &mut answer => answer,
+                Ok(HeadStart { peer, permit, rtt }) = may_start => {
+                    if allows(&permit, Direction::Outbound, protocol) {
+                        early = self.quic.start_early(peer, rtt, protocol.as_bytes());
+                    }
+                    answer.await
                 }
-                answer.await
             }
+        };
+        let answer = match wait {
+            Wait::AtMost(limit) => {
+                timeout(limit, finding).await.map_err(|_| ConnectError::TimedOut(self.waiting_for(peer)))?
+            }
+            Wait::ForServer | Wait::ForPeer => finding.await,
         };
 
         let answer = answer.map_err(|_| ConnectError::NodeEnded)?;
@@ -163,9 +189,31 @@ impl Dialer {
         };
         self.note_meeting(peer, outcome);
         self.permit(Direction::Outbound, protocol, &peer)?;
-        let quic = self.quic.connect_from(early, &peer, rtt, protocol.as_bytes(), Liveness::WATCHED).await;
+
+        let queue = &in_use.handshakes;
+        let quic =
+            self.quic.connect_from(queue, early, &peer, rtt, protocol.as_bytes(), Liveness::WATCHED).await;
         in_use.set_reusable(matches!(quic, Ok(_) | Err(QuicError::ProtocolNotAccepted)));
         self.connection(Direction::Outbound, protocol, peer, quic?, in_use)
+    }
+
+    /// Returns the step at which an attempt to connect to `peer` currently has to wait.
+    pub(crate) fn waiting_for(&self, peer: &PeerRef) -> WaitingFor {
+        let shared = &self.shared;
+        let online = shared.find_peer(trim(&peer.0));
+        let is_disconnected = shared.server().borrow().is_none();
+
+        match online {
+            _ if shared.is_suspended.load(Ordering::Relaxed) => WaitingFor::Resume,
+            Some(peer) if shared.path(&peer.id).is_some() => WaitingFor::Handshake,
+            _ if is_disconnected => WaitingFor::Server {
+                error: shared.server_error().unwrap_or_else(|| "the server stopped responding".to_owned()),
+            },
+            None => WaitingFor::Peer,
+            Some(_) if shared.has_relay() => WaitingFor::Path,
+            Some(_) if shared.classification().is_none() => WaitingFor::Udp,
+            Some(_) => WaitingFor::DirectPath,
+        }
     }
 
     /// Converts a rejection into an error and records a failed path search for [`Node::explain`].
@@ -208,14 +256,14 @@ impl Dialer {
     ) -> Result<Connection, ConnectError> {
         let path = self.shared.last_path(&peer).ok_or(QuicError::NoPath)?;
         let rate_limited = self.shared.rate_limited(&peer).ok_or(QuicError::NoPath)?;
-        let permit =
-            self.permit(direction, protocol, &peer).inspect_err(|_| quic.close(CLOSE_LOST, NOT_PERMITTED))?;
+        let permit = self
+            .permit(direction, protocol, &peer)
+            .inspect_err(|_| quic.close(CLOSE_LOST, NOT_PERMITTED.as_bytes()))?;
         let identity = self.shared.identity(&peer).unwrap_or_default();
         let state =
             Arc::new(State::new(Arc::clone(&self.connections), peer, identity, permit, protocol, quic));
 
-        let is_dialed = protocol.starts_with(STREAM_PREFIX);
-        let stream_use = if is_dialed { StreamUse::Single } else { StreamUse::Shared };
+        let stream_use = if state.is_dialed() { StreamUse::Single } else { StreamUse::Shared };
         let datagrams = Arc::clone(&state.incoming.backlog);
         let tuning = self.quic.reserve_window(peer, Arc::clone(&state.quic), datagrams, stream_use)?;
         let lost = self.quic.lost(peer, Arc::clone(&state.quic));
@@ -226,9 +274,19 @@ impl Dialer {
             }
         });
 
-        self.tasks
-            .spawn("connection", Supervisor { state: Arc::clone(&state), path: in_use, direction }.run(lost));
+        let supervisor =
+            Supervisor { state: Arc::clone(&state), path: in_use, direction, endpoint: self.quic.clone() };
+        self.background.spawn("connection", supervisor.run(lost));
         Ok(Connection::new(self.id, state, path, rate_limited, Arc::clone(self.quic.paths())))
+    }
+}
+
+/// Returns `true` if a handshake may have failed only because the peer is starting or leaving.
+fn may_be_starting_or_leaving(error: &QuicError, protocol: &str) -> bool {
+    match error {
+        // A peer is visible a moment before it can call `listen`.
+        QuicError::ProtocolNotAccepted => protocol.starts_with(STREAM_PREFIX),
+        error => matches!(error, QuicError::Refused | QuicError::Lost(_) | QuicError::NoPath),
     }
 }
 

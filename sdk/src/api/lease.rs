@@ -103,6 +103,18 @@ pub enum LeaseError {
     NodeEnded,
 }
 
+impl LeaseError {
+    /// Returns `true` if the same call may succeed later without a change of configuration.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Refused(refusal) => refusal.code.is_transient(),
+            Self::Held { .. } => true,
+            _ => false,
+        }
+    }
+}
+
 impl From<NameError> for LeaseError {
     fn from(error: NameError) -> Self {
         Self::Name(error)

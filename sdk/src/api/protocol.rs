@@ -27,10 +27,14 @@ use tokio::sync::Mutex;
 
 use super::connect_error::ConnectError;
 use super::connection::Connection;
-use super::dialer::{Dialer, describe};
+use super::dialer::{Dialer, Wait, describe};
 use super::peer_ref::PeerRef;
 use super::permit::Direction;
-use crate::quic::{ACCEPT_QUEUE, Accepting, DENIED, ProtocolError};
+use crate::quic::phrases::DENIED;
+use crate::quic::{ACCEPT_QUEUE, Accepting, ProtocolError};
+
+/// Protocol names with this prefix are reserved for internal use.
+const RESERVED: &str = "meetpoint";
 
 /// A handle for opening and accepting connections for a single application protocol.
 ///
@@ -56,17 +60,32 @@ struct Inner {
 
 impl Protocol {
     pub(crate) fn new(name: &str, dialer: Dialer) -> Result<Self, ProtocolError> {
-        Self::with_backlog(name, ACCEPT_QUEUE, dialer)
+        Self::with_filter(name, ACCEPT_QUEUE, dialer, |_, connection| Some(connection))
     }
 
-    /// Registers a protocol with a queue of up to `backlog` incoming connections.
-    pub(crate) fn with_backlog(name: &str, backlog: usize, dialer: Dialer) -> Result<Self, ProtocolError> {
+    /// Registers a protocol that the application has named.
+    pub(crate) fn of_application(name: &str, dialer: Dialer) -> Result<Self, ProtocolError> {
+        if name.starts_with(RESERVED) {
+            return Err(ProtocolError::InUse);
+        }
+        Self::new(name, dialer)
+    }
+
+    /// Registers a protocol with a queue of up to `backlog` incoming connections. Only the
+    /// connections that `filter` returns are queued.
+    pub(super) fn with_filter(
+        name: &str,
+        backlog: usize,
+        dialer: Dialer,
+        filter: impl Fn(&Dialer, Connection) -> Option<Connection> + Send + Sync + 'static,
+    ) -> Result<Self, ProtocolError> {
         let owner = dialer.clone();
         let protocol = name.to_owned();
         // A queued connection keeps its path in use, and can still be accepted after the peer has
         // left.
         let adopt = move |(peer, quic)| {
-            owner.connection(Direction::Inbound, &protocol, peer, quic, owner.shared.use_peer(peer)).ok()
+            let in_use = owner.shared.use_peer(peer);
+            filter(&owner, owner.connection(Direction::Inbound, &protocol, peer, quic, in_use).ok()?)
         };
         let accepting = Mutex::new(dialer.quic.accept_with(name.as_bytes(), backlog, adopt)?);
         Ok(Self(Arc::new(Inner { name: name.to_owned(), dialer, accepting })))
@@ -111,7 +130,7 @@ impl Protocol {
     /// [`HandshakeError::ProtocolNotAccepted`]: crate::HandshakeError::ProtocolNotAccepted
     /// [`Node::connect`]: crate::Node::connect
     pub async fn connect(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
-        self.0.dialer.connect(&self.0.name, peer.into(), false).await
+        self.0.dialer.connect(&self.0.name, peer.into(), Wait::ForServer).await
     }
 
     /// Connects to a peer using this protocol, waiting for it to come online if necessary.
@@ -141,7 +160,7 @@ impl Protocol {
     ///
     /// [`Node::connect`]: crate::Node::connect
     pub async fn connect_when_present(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
-        self.0.dialer.connect(&self.0.name, peer.into(), true).await
+        self.0.dialer.connect(&self.0.name, peer.into(), Wait::ForPeer).await
     }
 
     /// Waits for the next incoming connection for this protocol, or returns `None` if the node has
@@ -169,21 +188,28 @@ impl Protocol {
     /// # }
     /// ```
     pub async fn accept(&self) -> Option<Connection> {
-        let Inner { name, dialer, accepting } = &*self.0;
+        let Inner { dialer, accepting, .. } = &*self.0;
         let next = async {
             loop {
                 let connection = accepting.lock().await.next().await?;
-                // Skip connections whose permit was revoked while they were queued, because their
-                // data would still be readable.
-                if connection.local_close_reason() != Some(DENIED) {
+                if self.admit(&connection) {
                     return Some(connection);
                 }
             }
         };
-        let connection = dialer.connections.ending.run_until_cancelled(next).await??;
-        if let Some(span) = dialer.shared.traced_introductions.accepted(&connection.peer()) {
-            describe(&span, name, &connection);
+        dialer.connections.ending.run_until_cancelled(next).await?
+    }
+
+    /// Returns whether the application may accept a queued connection, and if so, traces that.
+    pub(super) fn admit(&self, connection: &Connection) -> bool {
+        // If the permit was revoked while the connection was queued, its data would still be readable.
+        if connection.state().close_reason.get().is_some_and(|reason| reason == DENIED) {
+            return false;
         }
-        Some(connection)
+
+        if let Some(span) = self.0.dialer.shared.traced_introductions.accepted(&connection.peer()) {
+            describe(&span, &self.0.name, connection);
+        }
+        true
     }
 }

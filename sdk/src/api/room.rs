@@ -80,6 +80,14 @@ pub enum RoomError {
     NodeEnded,
 }
 
+impl RoomError {
+    /// Returns `true` if the same call may succeed later without a change of configuration.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.code.is_transient())
+    }
+}
+
 /// A handle to a room, which is a named group in which nodes can discover each other.
 ///
 /// Enter a room with [`Node::room`]. The handle does not keep the node alive.

@@ -17,6 +17,7 @@ use tokio::sync::{Notify, broadcast, mpsc, watch};
 use super::connect_history::ConnectHistory;
 use super::event::{Classification, Event, Events, Peer};
 use super::path_info::PathInfo;
+use crate::quic::HandshakeQueue;
 use crate::server::stream::OpenOptions;
 use crate::trace::{Causes, Introductions};
 
@@ -36,6 +37,7 @@ pub(crate) struct Shared {
     pub(crate) traced_introductions: Introductions,
     /// Notifies the driver that the application has dropped a `Room`.
     pub(crate) room_dropped: Notify,
+    pub(crate) is_suspended: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -120,6 +122,7 @@ pub(crate) struct Unused {
 #[derive(Debug)]
 pub(crate) struct PeerUse {
     peer: NodeId,
+    pub(crate) handshakes: HandshakeQueue,
     is_reusable: AtomicBool,
     /// Unbounded, because `Drop` cannot wait. Each guard sends at most one message.
     unused: mpsc::UnboundedSender<Unused>,
@@ -172,6 +175,7 @@ impl Shared {
                 traced_connects: Causes::default(),
                 traced_introductions: Introductions::default(),
                 room_dropped: Notify::new(),
+                is_suspended: AtomicBool::new(false),
             }),
             receiver,
         )
@@ -489,8 +493,12 @@ impl Shared {
         if let Some(held) = state.uses.get(&peer).and_then(Weak::upgrade) {
             return held;
         }
-        let held =
-            Arc::new(PeerUse { peer, is_reusable: AtomicBool::new(true), unused: self.unused.clone() });
+        let held = Arc::new(PeerUse {
+            peer,
+            handshakes: HandshakeQueue::new(),
+            is_reusable: AtomicBool::new(true),
+            unused: self.unused.clone(),
+        });
         state.uses.insert(peer, Arc::downgrade(&held));
         held
     }

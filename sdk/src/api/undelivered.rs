@@ -10,7 +10,7 @@ use thiserror::Error;
 ///
 /// [`Node::undelivered`]: crate::Node::undelivered
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{peer_name} may not have received all of the data sent over protocol {protocol}: {reason}")]
+#[error("{peer_name} may not have received all of the data sent over protocol {protocol}{}: {reason}", self.amount())]
 #[non_exhaustive]
 pub struct Undelivered {
     /// The ID of the peer.
@@ -24,6 +24,20 @@ pub struct Undelivered {
     ///
     /// [`SendStream::id`]: crate::SendStream::id
     pub streams: Vec<StreamId>,
+    /// The approximate number of bytes that were not acknowledged. This is only known for a
+    /// [`Stream`](crate::Stream).
+    pub bytes: Option<u64>,
     /// The reason the connection closed.
     pub reason: String,
+}
+
+impl Undelivered {
+    fn amount(&self) -> String {
+        match (self.bytes, self.streams.len()) {
+            (Some(bytes), _) => format!(" (about {bytes} bytes are unacknowledged)"),
+            (None, 0) => String::new(),
+            (None, 1) => " (1 stream is incomplete)".to_owned(),
+            (None, streams) => format!(" ({streams} streams are incomplete)"),
+        }
+    }
 }

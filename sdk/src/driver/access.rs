@@ -22,7 +22,9 @@ impl Driver {
         let Some((backend, _)) = self.parts.pass.clone() else { return };
         let key = self.parts.id;
         let passes = self.passes.clone();
-        self.spawn("pass", async move {
+
+        // The callback is the application's code, and may depend on its runtime.
+        self.tasks.on(&self.parts.quic.runtimes.application).spawn("pass", async move {
             tokio::select! {
                 // The agent asks for one pass at a time, so this fails only if the driver is gone.
                 fetched = pass::fetch(&backend, key) => drop(passes.try_send(fetched.ok())),

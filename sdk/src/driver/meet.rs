@@ -65,7 +65,8 @@ impl Meet {
         let (sender, receiver) = mpsc::channel(EVENT_QUEUE);
         let guests = cfg!(feature = "rendezvous").then(|| quic.accept(ALPN).ok()).flatten();
         let stop = accepting.clone();
-        tasks.spawn_essential("acceptor", async move {
+        // Handshakes are expensive, so they can use all of the application's threads.
+        tasks.on(&quic.runtimes.application).spawn_essential("acceptor", async move {
             tokio::select! {
                 () = acceptor.run() => {}
                 () = stop.cancelled() => {}

@@ -16,6 +16,7 @@ use super::{Driver, Stage};
 use crate::api::event::{Classification, Event, Peer};
 use crate::api::path_info::PathInfo;
 use crate::api::shared::{Identity, NoUdp};
+use crate::quic::phrases::{NO_SERVER, REJECTED};
 use crate::server::control::{self, Channel};
 use crate::server::relay_route::RelayRoute;
 use crate::socket::mux::Evidence;
@@ -349,9 +350,9 @@ impl Driver {
             Ended::Left => {}
             Ended::Rejected(refusal) => {
                 let (reason, _remedy) = refusal.code.reason_and_remedy();
-                self.abort_connections(&format!("the node was rejected by the server: {reason}"));
+                self.abort_connections(&format!("{REJECTED}{reason}"));
             }
-            Ended::NoServer => self.abort_connections("the node gave up trying to reach a server"),
+            Ended::NoServer => self.abort_connections(NO_SERVER),
         }
     }
 }

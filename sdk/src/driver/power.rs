@@ -1,11 +1,17 @@
 //! Handles the suspend, resume and network change notifications that the application sends.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use meetpoint_agent::{Input, Power};
 
 use super::Driver;
 
 impl Driver {
     pub(super) fn power(&mut self, power: Power) {
+        if matches!(power, Power::Suspend | Power::Resume) {
+            self.parts.shared.is_suspended.store(power == Power::Suspend, Relaxed);
+        }
+
         // An attempt that this interrupts says nothing about WebSockets.
         self.is_websocket_mute = false;
         if power == Power::Suspend {

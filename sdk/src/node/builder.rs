@@ -4,6 +4,7 @@ mod credentials;
 mod limits;
 mod network;
 mod servers;
+mod services;
 mod start;
 
 use std::net::SocketAddr;
@@ -27,6 +28,8 @@ use crate::quic::QuicLimits;
 use crate::sources::SeedSource;
 use crate::sources::pool::ConfiguredServer;
 use credentials::PassSource;
+use services::Declarations;
+pub(crate) use services::Registered;
 
 /// Default for [`Builder::start_timeout`].
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -97,6 +100,7 @@ pub struct Builder {
     allows_dormancy: bool,
     quic: QuicLimits,
     connections: lifetime::Settings,
+    declarations: Declarations,
     detours: Option<Duration>,
     renamable: bool,
     directory: Option<ConfiguredDirectory>,
@@ -147,6 +151,7 @@ impl Default for Builder {
             allows_dormancy: false,
             quic: QuicLimits::default(),
             connections: lifetime::Settings::default(),
+            declarations: Declarations::default(),
             detours: None,
             renamable: false,
             directory: None,

@@ -1,14 +1,12 @@
 //! Opens and accepts connections to peers.
 
 use super::Node;
-use crate::api::connect_error::ConnectError;
+use crate::api::connect_error::{ConnectError, WaitingFor};
 use crate::api::connection::Connection;
+use crate::api::dialer::Wait;
 use crate::api::peer_ref::PeerRef;
 use crate::api::protocol::Protocol;
-use crate::quic::ProtocolError;
-
-/// Protocol names with this prefix are reserved for internal use.
-const RESERVED: &str = "meetpoint";
+use crate::quic::{ConnectError as HandshakeError, PING_PROTOCOL, ProtocolError};
 
 impl Node {
     /// Connects to a peer that is currently online.
@@ -68,7 +66,7 @@ impl Node {
     /// [`Code::PeerOffline`]: crate::Code::PeerOffline
     /// [`Code::UnknownPeer`]: crate::Code::UnknownPeer
     pub async fn connect(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
-        self.protocol.connect(peer).await
+        self.protocol.handle.connect(peer).await
     }
 
     /// Connects to a peer, waiting for it to come online if necessary.
@@ -100,7 +98,7 @@ impl Node {
     /// # }
     /// ```
     pub async fn connect_when_present(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
-        self.protocol.connect_when_present(peer).await
+        self.protocol.handle.connect_when_present(peer).await
     }
 
     /// Waits for the next incoming connection, or returns `None` if the node has shut down.
@@ -108,6 +106,11 @@ impl Node {
     /// This method returns connections that peers open with [`Node::connect`] or
     /// [`Node::connect_when_present`]. Up to 64 of them can be waiting to be accepted. While that
     /// queue is full, new connections are closed.
+    ///
+    /// Until you call this method for the first time, a connection waits for at most 10 seconds and
+    /// is then rejected. Ten seconds after the first [`Node::listen`], it is rejected immediately.
+    /// Use [`Builder::queue_connections`](crate::Builder::queue_connections) if you start accepting
+    /// later than that.
     ///
     /// # Cancel safety
     ///
@@ -162,9 +165,37 @@ impl Node {
     /// # }
     /// ```
     pub fn protocol(&self, name: &str) -> Result<Protocol, ProtocolError> {
-        if name.starts_with(RESERVED) {
-            return Err(ProtocolError::InUse);
+        let registered = self.registered.lock().protocols.remove(name);
+        registered.map_or_else(|| Protocol::of_application(name, self.dialer().clone()), Ok)
+    }
+
+    /// Returns the step at which an attempt to connect to `peer` currently has to wait.
+    ///
+    /// Use this to explain a timeout that you have applied yourself.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) {
+    /// use std::time::Duration;
+    ///
+    /// if tokio::time::timeout(Duration::from_secs(5), node.connect("bob")).await.is_err() {
+    ///     eprintln!("timed out while waiting for {}", node.waiting_for("bob"));
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn waiting_for(&self, peer: impl Into<PeerRef>) -> WaitingFor {
+        self.dialer().waiting_for(&peer.into())
+    }
+
+    /// Like [`Node::connect`], but also reaches peers that never call [`Node::accept`].
+    #[doc(hidden)]
+    pub async fn connect_for_ping(&self, peer: &str) -> Result<Connection, ConnectError> {
+        match self.dialer().connect(PING_PROTOCOL, peer.into(), Wait::ForServer).await {
+            // Older nodes always accept the default protocol.
+            Err(ConnectError::Handshake(HandshakeError::ProtocolNotAccepted)) => self.connect(peer).await,
+            outcome => outcome,
         }
-        Protocol::new(name, self.dialer().clone())
     }
 }

@@ -1,17 +1,19 @@
-//! Node shutdown, triggered by [`Node::leave`] or by dropping the last clone.
+//! Node shutdown, triggered by [`Node::leave`], by dropping the last clone, or by the shutdown of
+//! the application's runtime.
 
 use std::sync::{Once, mpsc};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::Node;
 use crate::api::command::Command;
 use crate::api::dialer::Dialer;
-use crate::api::lifetime::{NODE_DROPPED, NODE_LEAVES};
 use crate::api::undelivered::Undelivered;
 use crate::driver::Stage;
+use crate::quic::phrases::{NODE_DROPPED, NODE_LEAVES};
 
 /// Timeout for each shutdown step other than lingering.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -22,38 +24,56 @@ pub(super) struct Shutdown {
     dialer: Dialer,
     /// Stops the driver.
     cancel: CancellationToken,
+    dropped: CancellationToken,
+    /// Disconnects when the connections have closed.
+    closed: Mutex<mpsc::Receiver<()>>,
     leaving: Once,
     left: CancellationToken,
 }
 
 impl Shutdown {
     pub(super) fn new(dialer: Dialer, cancel: CancellationToken) -> Self {
-        Self { dialer, cancel, leaving: Once::new(), left: CancellationToken::new() }
+        let dropped = CancellationToken::new();
+        let (running, closed) = mpsc::channel();
+        let delay = dialer.quic.runtimes.delay_shutdown();
+
+        let closing = close_when_abandoned(dialer.clone(), dropped.clone(), cancel.clone());
+        dialer.background.spawn("linger", async move {
+            closing.await;
+            drop((running, delay));
+        });
+
+        let closed = Mutex::new(closed);
+        Self { dialer, cancel, dropped, closed, leaving: Once::new(), left: CancellationToken::new() }
     }
 }
 
 impl Drop for Shutdown {
     fn drop(&mut self) {
-        let Dialer { connections, quic, tasks, .. } = &self.dialer;
-        let stop_driver = self.cancel.clone().drop_guard();
         end_connections(&self.dialer, NODE_DROPPED);
-        if self.cancel.is_cancelled() || !quic.has_connections() {
-            return;
-        }
-        let (running, ended) = mpsc::channel::<()>();
-        let dialer = self.dialer.clone();
-        tasks.spawn("linger", async move {
-            dialer.connections.closed().await;
-            drop(stop_driver);
-            dialer.quic.close(NODE_DROPPED).await;
-            drop(running);
-        });
-        // At the end of `main`, the runtime is about to be dropped, which would discard unsent
-        // data.
-        if tasks.run_while_this_thread_blocks() {
-            let _ = ended.recv_timeout(connections.settings.linger + STEP_TIMEOUT);
+        self.dropped.cancel();
+
+        // The process may exit next, without shutting down the runtime.
+        let is_lingering = !self.cancel.is_cancelled() && self.dialer.quic.has_connections();
+        if is_lingering && self.dialer.tasks.run_while_this_thread_blocks() {
+            let _ = self.closed.get_mut().recv();
         }
     }
+}
+
+/// Lets the connections linger and then stops the driver, once the application has dropped the node
+/// or its runtime. Returns early if the driver stops for another reason.
+async fn close_when_abandoned(dialer: Dialer, dropped: CancellationToken, stop_driver: CancellationToken) {
+    tokio::select! {
+        biased;
+        () = stop_driver.cancelled() => return,
+        () = dropped.cancelled() => {}
+        () = dialer.quic.runtimes.shutdown_started() => end_connections(&dialer, NODE_DROPPED),
+    }
+
+    dialer.connections.closed().await;
+    stop_driver.cancel();
+    dialer.quic.close(NODE_DROPPED).await;
 }
 
 fn end_connections(dialer: &Dialer, reason: &str) {
@@ -108,6 +128,9 @@ impl Node {
     ///
     /// At that point, the node no longer accepts connections, but existing ones may still be
     /// delivering data. The future does not borrow the node or keep it alive.
+    ///
+    /// Streams no longer accept writes by then. To stop a server gracefully, finish its requests
+    /// first, and call [`Node::leave`] afterward.
     ///
     /// # Cancel safety
     ///

@@ -15,6 +15,10 @@ use crate::key::KeyError;
 use crate::server::stream::OpenError;
 use crate::sources::ServerError;
 
+/// Ends the text of [`StartError::NoServer`] if no server could be authenticated. Programs match on
+/// all fields of that variant, so it cannot have another one.
+pub(super) const PERMANENT: &str = " (retrying will not help)";
+
 /// An error returned by [`Builder::start`] or [`Node::set_cluster_secrets`].
 ///
 /// The error message includes the underlying cause. [`source`](std::error::Error::source) does not
@@ -56,6 +60,15 @@ pub enum StartError {
     /// The node's capabilities, datacenter, rack or metadata are invalid or exceed their limits.
     #[error(transparent)]
     Profile(#[from] ProfileError),
+    /// A name passed to [`Builder::listen`](crate::Builder::listen) or
+    /// [`Builder::protocol`](crate::Builder::protocol) is invalid, or there are too many of them.
+    #[error("failed to register {name:?}: {reason}")]
+    Register {
+        /// The name of the service or protocol.
+        name: String,
+        /// A description of the problem.
+        reason: String,
+    },
     /// The node's key could not be loaded or created.
     #[error(transparent)]
     Key(#[from] KeyError),
@@ -90,6 +103,19 @@ pub enum StartError {
     /// the directory client. Also returned if a background task failed or the node has shut down.
     #[error("{0}")]
     Io(String),
+}
+
+impl StartError {
+    /// Returns `true` if the same call may succeed later without a change of configuration.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Rejected(refusal) => refusal.code.is_transient(),
+            Self::NoServer { last } => !last.ends_with(PERMANENT),
+            Self::NoPass { .. } => true,
+            _ => false,
+        }
+    }
 }
 
 impl From<ParseTokenError> for StartError {

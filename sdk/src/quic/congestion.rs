@@ -13,6 +13,7 @@
 //! until one of them is acknowledged. [`stale_rtt`] compensates for acknowledgments that were
 //! delayed by the outage.
 
+mod delivery;
 #[cfg(test)]
 mod link_tests;
 mod loss;
@@ -33,6 +34,7 @@ use quinn_proto::RttEstimator;
 use tokio::sync::{Notify, watch};
 
 use crate::socket::jumbo::BASE_PACKET_LEN;
+pub(crate) use delivery::Delivery;
 use loss::LossMeter;
 use loss_cause::LossClassifier;
 use slow_start::{Exit, MAX_RESUMPTIONS, SlowStart};
@@ -78,6 +80,7 @@ fn new_cubic(now: Instant, mtu: u16) -> Box<dyn Controller> {
 /// The state that a connection's controller shares with the node. quinn has no other report of single packets.
 #[derive(Debug, Default)]
 pub(super) struct Signals {
+    pub(super) delivery: Arc<Delivery>,
     /// The bytes that may be sent beyond the window, until the next acknowledgement.
     extra_window: AtomicU64,
     is_rtt_inflated: AtomicBool,
@@ -109,6 +112,11 @@ impl Signals {
     /// Lets a few packets out over a path that has just changed.
     pub(super) fn reopen(&self) {
         self.extra_window.fetch_add(REOPENED_BYTES, Relaxed);
+    }
+
+    /// Makes room for the packet that closes the connection.
+    pub(super) fn allow_closing_packet(&self) {
+        self.is_closing.store(true, Relaxed);
     }
 
     /// Makes room for another probe, because the previous ones were not acknowledged.
@@ -144,8 +152,13 @@ impl Signals {
 
 /// Closes a connection. While stream data waits, quinn would hold back the closing packet until a full window opens, which it never does.
 pub(crate) fn close(connection: &Connection, code: VarInt, reason: &str) {
-    Signals::of(connection).is_closing.store(true, Relaxed);
+    Signals::of(connection).allow_closing_packet();
     connection.close(code, reason.as_bytes());
+}
+
+/// Returns the delivery counters of a connection.
+pub(crate) fn delivery(connection: &Connection) -> Arc<Delivery> {
+    Arc::clone(&Signals::of(connection).delivery)
 }
 
 struct PathController {
@@ -203,6 +216,7 @@ impl Controller for PathController {
             self.reset(now);
         }
 
+        self.signals.delivery.on_sent();
         self.signals.sent.notify_one();
         self.signals.activity.notify_one();
         self.cubic.on_sent(now, bytes, last_packet_number);
@@ -215,6 +229,7 @@ impl Controller for PathController {
         }
         self.stale_rtt.on_ack(now - sent, rtt.get());
         self.loss.acknowledged += bytes;
+        self.signals.delivery.on_ack(bytes);
         if !self.signals.acknowledged.is_closed() {
             self.signals.acknowledged.send_modify(|newest| *newest = Some(sent).max(*newest));
         }
@@ -231,6 +246,10 @@ impl Controller for PathController {
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest: Option<u64>) {
+        if in_flight == 0 && app_limited {
+            self.signals.delivery.on_idle();
+        }
+
         self.in_flight = in_flight;
         self.stale_rtt.on_end_acks();
         self.signals.is_rtt_inflated.store(self.stale_rtt.is_inflated(), Relaxed);
@@ -245,6 +264,7 @@ impl Controller for PathController {
         self.in_flight = self.in_flight.max(self.cubic.window());
 
         self.loss.lost += lost_bytes;
+        self.signals.delivery.on_loss();
         if sent < self.path_start {
             return;
         }

@@ -4,6 +4,7 @@ use quinn::{ConnectionError, TransportErrorCode, VarInt};
 use thiserror::Error;
 
 use super::HANDSHAKE_TIMEOUT;
+use super::phrases::{BUSY, NOT_ACCEPTED, NOT_PERMITTED};
 
 /// Close code: this node leaves.
 pub(crate) const CLOSE_DONE: VarInt = VarInt::from_u32(0);
@@ -12,26 +13,18 @@ pub(crate) const CLOSE_DONE: VarInt = VarInt::from_u32(0);
 pub(super) const CLOSE_WRONG_PATH: VarInt = VarInt::from_u32(1);
 
 /// Close code: too many connections wait to be accepted.
-pub(super) const CLOSE_BUSY: VarInt = VarInt::from_u32(2);
+pub(crate) const CLOSE_BUSY: VarInt = VarInt::from_u32(2);
 
 /// Close code: no path or no permit is left. The peer gets it only if there is a path at this moment.
 pub(crate) const CLOSE_LOST: VarInt = VarInt::from_u32(3);
 
 /// Close code: the protocol was dropped while the connection was made.
-pub(super) const CLOSE_NOT_ACCEPTED: VarInt = VarInt::from_u32(4);
-
-/// The reasons for [`CLOSE_BUSY`] and [`CLOSE_NOT_ACCEPTED`]. Applications may use the same codes.
-pub(super) const BUSY: &[u8] = b"this node does not take connections so fast";
-pub(super) const NOT_ACCEPTED: &[u8] = b"this node does not accept the protocol any more";
-
-/// The reason for closing an open connection that the rules no longer allow.
-pub(crate) const DENIED: &str = "the server no longer permits this connection";
-/// The reason for closing a new connection that the rules do not allow.
-pub(crate) const NOT_PERMITTED: &[u8] = b"no access rule allows this connection";
+pub(crate) const CLOSE_NOT_ACCEPTED: VarInt = VarInt::from_u32(4);
 
 /// Whether the peer closed a connection before its application got it. The peer's QUIC may have acknowledged data all the same.
 pub(crate) fn is_turned_away(error: &ConnectionError) -> bool {
-    matches!(error, ConnectionError::ApplicationClosed(close) if [BUSY, NOT_ACCEPTED, NOT_PERMITTED].contains(&&*close.reason))
+    let ConnectionError::ApplicationClosed(close) = error else { return false };
+    [BUSY, NOT_ACCEPTED, NOT_PERMITTED].iter().any(|phrase| close.reason == *phrase)
 }
 
 /// An error that occurred during the QUIC handshake with a peer.
@@ -47,7 +40,10 @@ pub enum ConnectError {
     #[error("the node at the peer's address presented the wrong key")]
     WrongKey,
     /// The peer does not support the requested protocol, or is not currently accepting it.
-    #[error("the peer does not accept this protocol")]
+    #[error(
+        "the peer does not accept this protocol or service; check the name, and note that `dial` needs \
+         a peer that calls `listen`, while `connect` needs one that calls `accept`"
+    )]
     ProtocolNotAccepted,
     /// The peer rejected the connection, because it has no current introduction to this node.
     ///
@@ -71,6 +67,14 @@ pub enum ConnectError {
          `receive_budget` and `receive_budget_per_peer`"
     )]
     OverBudget,
+}
+
+impl ConnectError {
+    /// Returns `true` if connecting again may succeed without a change of configuration.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        !matches!(self, Self::ProtocolNotAccepted | Self::Closing)
+    }
 }
 
 impl From<ConnectionError> for ConnectError {

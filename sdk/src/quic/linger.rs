@@ -18,7 +18,7 @@ use quinn::Connection;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::LOSS_TIME_THRESHOLD;
-use super::congestion::Signals;
+use super::congestion::{Delivery, Signals};
 use super::datagrams::nudge;
 use super::streams::Streams;
 
@@ -29,6 +29,7 @@ const SECOND_PACKET_DELAY: Duration = Duration::from_millis(1);
 const MAX_ACK_DELAY: Duration = Duration::from_millis(25);
 /// The longest time between two packets of a probe.
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Takes no more data on any stream, and waits for the acknowledgement of the rest. False if the peer was silent for `stall_timeout`.
 pub(crate) async fn flush(connection: &Connection, streams: &Streams, stall_timeout: Duration) -> bool {
@@ -43,6 +44,21 @@ pub(crate) async fn flush(connection: &Connection, streams: &Streams, stall_time
         () = streams.acknowledged() => true,
         () = probe_until_quiet(connection, &signals) => true,
         () = stalled => false,
+    }
+}
+
+/// Waits until the peer has acknowledged no data for `limit`. Acknowledged probes do not count,
+/// because a broken path may still carry small packets.
+pub(crate) async fn no_progress(delivery: &Delivery, limit: Duration) {
+    let mut progress = delivery.progress();
+    let mut deadline = Instant::now() + limit;
+
+    while Instant::now() < deadline {
+        sleep(PROGRESS_CHECK_INTERVAL).await;
+        if delivery.progress() != progress {
+            progress = delivery.progress();
+            deadline = Instant::now() + limit;
+        }
     }
 }
 

@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use meetpoint_proto::NodeId;
 use parking_lot::Mutex;
-use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connection, Endpoint, ServerConfig};
 use thiserror::Error;
 use tokio::sync::mpsc;
 
-use super::error::{BUSY, CLOSE_BUSY, CLOSE_NOT_ACCEPTED, NOT_ACCEPTED};
-use super::{PathProfile, ServerSettings};
+use super::error::{CLOSE_BUSY, CLOSE_NOT_ACCEPTED};
+use super::phrases::{BUSY, NOT_ACCEPTED};
+use super::{DEFAULT_PROTOCOL, PING_PROTOCOL, PathProfile, ServerSettings, SessionInfo, close};
 
 /// Protocols that one node accepts at a time, those of its own included. A name has to be found in each handshake.
 const MAX_PROTOCOLS: usize = 32;
@@ -70,11 +70,18 @@ pub(super) struct Protocols {
     endpoint: Endpoint,
     settings: ServerSettings,
     is_stopped: AtomicBool,
+    rejects_default: AtomicBool,
 }
 
 impl Protocols {
     pub(super) fn new(endpoint: Endpoint, settings: ServerSettings) -> Self {
-        Self { queues: Mutex::default(), endpoint, settings, is_stopped: AtomicBool::new(false) }
+        Self {
+            queues: Mutex::default(),
+            endpoint,
+            settings,
+            is_stopped: AtomicBool::new(false),
+            rejects_default: AtomicBool::new(false),
+        }
     }
 
     /// Accepts a protocol for as long as the result is held.
@@ -96,7 +103,7 @@ impl Protocols {
         }
         let (sender, connections) = mpsc::channel(backlog);
         let enqueue = move |(peer, connection): Accepted| {
-            let Ok(place) = sender.try_reserve() else { return connection.close(CLOSE_BUSY, BUSY) };
+            let Ok(place) = sender.try_reserve() else { return close(&connection, CLOSE_BUSY, BUSY) };
             if let Some(adopted) = adopt((peer, connection)) {
                 place.send(adopted);
             }
@@ -106,12 +113,30 @@ impl Protocols {
         Ok(Accepting { connections, name: name.to_owned(), protocols: Arc::clone(self) })
     }
 
+    pub(super) fn reject_default(&self, is_rejected: bool) {
+        if self.rejects_default.swap(is_rejected, Relaxed) != is_rejected {
+            self.offer(&self.queues.lock());
+        }
+    }
+
+    /// Returns the ALPN identifiers that a handshake may use.
+    fn names(&self, queues: &Queues) -> Vec<Vec<u8>> {
+        let mut names: Vec<_> = queues.keys().cloned().collect();
+        if queues.contains_key(DEFAULT_PROTOCOL.as_bytes()) {
+            names.push(PING_PROTOCOL.into());
+        }
+        if self.rejects_default.load(Relaxed) {
+            names.retain(|name| name != DEFAULT_PROTOCOL.as_bytes());
+        }
+        names
+    }
+
     /// Offers these protocols in the next handshakes.
     fn offer(&self, queues: &Queues) {
         if queues.is_empty() {
             return self.endpoint.set_server_config(None);
         }
-        match self.settings.config(queues.keys().cloned().collect(), PathProfile::default()) {
+        match self.settings.config(self.names(queues), PathProfile::default()) {
             Ok(config) => self.endpoint.set_server_config(Some(config)),
             // These settings worked at the endpoint's start, so this is a bug.
             Err(error) => tracing::error!(%error, "failed to update accepted protocols"),
@@ -124,19 +149,21 @@ impl Protocols {
             return None;
         }
 
-        let protocols: Vec<_> = self.queues.lock().keys().cloned().collect();
+        let protocols = self.names(&self.queues.lock());
         // Without a name, TLS would take any protocol.
         (!protocols.is_empty()).then(|| self.settings.config(protocols, path).ok())?
     }
 
     /// Puts a connection into its protocol's queue.
     pub(super) fn sort(&self, peer: NodeId, connection: Connection) {
-        let data = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok());
-        let queue = data.and_then(|data| self.queues.lock().get(&data.protocol?).cloned());
+        let protocol = SessionInfo::of(&connection).map(|session| session.protocol).unwrap_or_default();
+        let name = if protocol == PING_PROTOCOL.as_bytes() { DEFAULT_PROTOCOL.as_bytes() } else { &protocol };
+
+        let queue = self.queues.lock().get(name).cloned();
         match queue {
             Some(Enqueue(enqueue)) => enqueue((peer, connection)),
             // The protocol was dropped during the handshake.
-            None => connection.close(CLOSE_NOT_ACCEPTED, NOT_ACCEPTED),
+            None => close(&connection, CLOSE_NOT_ACCEPTED, NOT_ACCEPTED),
         }
     }
 

@@ -13,6 +13,7 @@ use super::*;
 use crate::socket::demux::StunDatagram;
 use crate::socket::mux::{BindAddrs, SocketStats};
 
+mod abort;
 mod admission;
 mod budget;
 mod datagrams;

@@ -22,6 +22,7 @@ use tokio::time::{sleep, timeout};
 
 use super::congestion::Signals;
 use super::datagrams::nudge;
+use super::phrases;
 use crate::socket::paths::{PathTable, Route};
 
 /// How long a connection waits for a new path, unless the node is set to something else. That is enough to punch one a few times.
@@ -61,12 +62,12 @@ pub(super) fn lost(
         tokio::select! {
             never = follow(&paths, &peer, &connection, route) => match never {},
             never = report_losses(&paths, peer, &connection) => match never {},
-            () = paths.wait_for_sustained_path_loss(&peer, path_loss_timeout) => "all paths to the peer were lost",
-            () = paths.wait_for_sustained_departure(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => "the peer has left",
-            () = unanswered_goodbye(&paths, &peer, &connection) => "the peer has left",
-            () = paths.wait_for_restart(&peer, process) => "the peer restarted",
-            () = paths.wait_for_removal(&peer) => "the peer was removed from the cluster",
-            () = unheard(&paths, &peer, &connection) => "the peer no longer recognizes this connection",
+            () = paths.wait_for_sustained_path_loss(&peer, path_loss_timeout) => phrases::PATH_LOST,
+            () = paths.wait_for_sustained_departure(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => phrases::PEER_LEFT,
+            () = unanswered_goodbye(&paths, &peer, &connection) => phrases::PEER_LEFT,
+            () = paths.wait_for_restart(&peer, process) => phrases::PEER_RESTARTED,
+            () = paths.wait_for_removal(&peer) => phrases::PEER_REMOVED,
+            () = unheard(&paths, &peer, &connection) => phrases::UNHEARD,
         }
     }
 }

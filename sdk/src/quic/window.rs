@@ -13,6 +13,7 @@
 //! eighth of the window. The frame counters are therefore enough to follow both sides.
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,6 +21,7 @@ use parking_lot::Mutex;
 use quinn::{Connection, VarInt};
 use tokio::time::{sleep, timeout};
 
+use super::KEEP_ALIVE;
 use super::budget::{INITIAL_WINDOW, Priority, Reservation};
 use super::congestion::Signals;
 use super::datagrams::Backlog;
@@ -63,6 +65,7 @@ pub(super) fn tune(
 
     async move {
         let mut demand = Demand::new(Instant::now(), stream_use);
+        let mut stream_frames = 0;
         loop {
             datagrams.collect(|bytes| reservation.lock().fit_datagrams(bytes));
 
@@ -72,9 +75,8 @@ pub(super) fn tune(
 
             let has_grown = need.is_some_and(|priority| reservation.lock().grow(priority));
             if has_grown {
-                let window = VarInt::from_u64(reservation.lock().window()).unwrap_or(VarInt::MAX);
                 demand.on_growth(Instant::now(), Counters::of(&connection));
-                connection.set_receive_window(window);
+                set_window(&connection, &reservation);
             } else if demand.take_stall(Instant::now()) {
                 tracing::warn!(
                     %peer,
@@ -91,10 +93,45 @@ pub(super) fn tune(
             if need.is_some() && !has_grown {
                 let _ = timeout(RETRY_INTERVAL, signals.activity()).await;
             } else {
-                signals.activity().await;
+                tokio::select! {
+                    biased;
+                    () = signals.activity() => {}
+                    never = report_blocked_writes(&connection, &reservation, &mut stream_frames) => match never {},
+                }
             }
         }
     }
+}
+
+/// Wakes the task of an idle connection a few times, if it has sent more than `stream_frames`.
+///
+/// When a write is blocked, quinn queues a `DATA_BLOCKED` frame, but does not wake the task that sends
+/// it. If an earlier write had filled the window exactly, the peer would not grow its window until
+/// the next keepalive.
+async fn report_blocked_writes(
+    connection: &Connection,
+    reservation: &Mutex<Reservation>,
+    stream_frames: &mut u64,
+) -> Infallible {
+    let mut interval = MAX_REVIEW_INTERVAL;
+    sleep(interval).await;
+
+    let stats = connection.stats();
+    if stats.frame_tx.stream > *stream_frames && stats.udp_tx.bytes >= INITIAL_WINDOW {
+        while interval < KEEP_ALIVE / 2 {
+            // Setting the same window again has no other effect.
+            set_window(connection, reservation);
+            sleep(interval).await;
+            interval *= 2;
+        }
+        *stream_frames = stats.frame_tx.stream;
+    }
+    pending().await
+}
+
+fn set_window(connection: &Connection, reservation: &Mutex<Reservation>) {
+    let window = reservation.lock().window();
+    connection.set_receive_window(VarInt::from_u64(window).unwrap_or(VarInt::MAX));
 }
 
 #[derive(Debug, Clone, Copy, Default)]

@@ -19,12 +19,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use futures_util::future::{AbortHandle, abortable};
 use quinn::udp::{EcnCodepoint, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 use tokio::sync::Notify;
-use tokio::task::AbortHandle;
+use tokio::time::{Sleep, sleep_until};
 
 use super::last_packet;
+use crate::tasks::Runtimes;
 
 /// The datagrams in one of quinn's transmits, if it has more to send.
 const FULL_TRANSMIT_SEGMENTS: usize = 10;
@@ -46,6 +48,9 @@ tokio::task_local! {
 pub(crate) trait BatchSocket: AsyncUdpSocket {
     /// Sends to a real address without waiting. The only error is `WouldBlock`.
     fn send_batch(&self, transmit: &Transmit<'_>) -> io::Result<()>;
+
+    /// Registers the socket with the caller's runtime. Only the first call has an effect.
+    fn move_to_current_runtime(&self);
 }
 
 /// Sends a transmit, or adds it to the batch of the present task.
@@ -159,22 +164,27 @@ pub(crate) struct BatchingRuntime<S> {
     pub(crate) socket: Arc<S>,
     /// Makes all tasks [repeat their last packet](last_packet) at once.
     pub(crate) hurry: Arc<Notify>,
+    pub(crate) runtimes: Arc<Runtimes>,
 }
 
 impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
-        TokioRuntime.new_timer(at)
+        let sleep = Box::pin(sleep_until(at.into()));
+        Box::pin(Timer { sleep, has_moved: false, runtimes: Arc::clone(&self.runtimes) })
     }
 
     fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
         let socket = Arc::clone(&self.socket);
         let hurry = Arc::clone(&self.hurry);
         let writable = Arc::clone(&socket).create_io_poller();
-        let mut task = Task { future, writable, socket: Arc::clone(&socket) };
+        let mut task =
+            Task { future, writable, socket: Arc::clone(&socket), runtimes: Arc::clone(&self.runtimes) };
         let batching = BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx)));
-        let spawned =
-            tokio::spawn(async move { last_packet::repeat_after(batching, &hurry, &*socket).await });
-        let _ = SPAWNED.try_with(|slot| slot.set(Some(spawned.abort_handle())));
+        let (running, abort) =
+            abortable(async move { last_packet::repeat_after(batching, &hurry, &*socket).await });
+
+        let _ = SPAWNED.try_with(|slot| slot.set(Some(abort)));
+        self.runtimes.spawn_movable(Box::pin(async { running.await.unwrap_or_default() }));
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
@@ -191,15 +201,48 @@ pub(crate) fn with_spawned_task<T>(call: impl FnOnce() -> T) -> (T, Option<Abort
     SPAWNED.sync_scope(Cell::default(), || (call(), SPAWNED.with(Cell::take)))
 }
 
+/// A timer that follows its task to the background runtime.
+#[derive(Debug)]
+struct Timer {
+    sleep: Pin<Box<Sleep>>,
+    has_moved: bool,
+    runtimes: Arc<Runtimes>,
+}
+
+impl Timer {
+    fn sleep(&mut self) -> Pin<&mut Sleep> {
+        if !self.has_moved && self.runtimes.has_moved() {
+            self.has_moved = true;
+            self.sleep.set(sleep_until(self.sleep.deadline()));
+        }
+        self.sleep.as_mut()
+    }
+}
+
+impl AsyncTimer for Timer {
+    fn reset(mut self: Pin<&mut Self>, at: Instant) {
+        self.sleep().reset(at.into());
+    }
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        Future::poll(self.sleep(), cx)
+    }
+}
+
 /// One of QUIC's tasks.
 struct Task<S> {
     future: Pin<Box<dyn Future<Output = ()> + Send>>,
     socket: Arc<S>,
     writable: Pin<Box<dyn UdpPoller>>,
+    runtimes: Arc<Runtimes>,
 }
 
 impl<S: BatchSocket> Task<S> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.runtimes.has_moved() {
+            self.socket.move_to_current_runtime();
+        }
+
         let is_growing = || BATCH.with(|batch| std::mem::take(&mut batch.borrow_mut().is_growing));
         let (mut outcome, mut polls) = (self.future.as_mut().poll(cx), 1);
         while outcome.is_pending() && polls < MAX_POLLS && is_growing() {

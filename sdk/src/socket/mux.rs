@@ -104,6 +104,8 @@ pub(crate) struct Mux {
     local: SyntheticAddr,
     /// Which family is read first; it alternates, so that neither starves the other.
     v6_first: AtomicBool,
+    /// Whether the sockets have moved to another runtime.
+    has_moved: AtomicBool,
 }
 
 impl Mux {
@@ -152,6 +154,7 @@ impl Mux {
             forwarding: Forwarding::default(),
             local: SyntheticAddr::of(local),
             v6_first: AtomicBool::new(false),
+            has_moved: AtomicBool::new(false),
         };
         Ok((Arc::new(mux), receiver))
     }
@@ -210,6 +213,11 @@ impl Mux {
             None => count(&self.counters.unverified, 1),
         }
         true
+    }
+
+    /// Hands QUIC a packet as if it had arrived from `peer`.
+    pub(crate) fn deliver(&self, peer: SyntheticAddr, packet: &[u8]) {
+        self.relayed.push(peer, packet);
     }
 
     /// The counts so far.
@@ -472,11 +480,19 @@ impl BatchSocket for Mux {
         }
         Ok(())
     }
+
+    fn move_to_current_runtime(&self) {
+        if !self.has_moved.swap(true, Ordering::Relaxed)
+            && let Err(error) = self.families().try_for_each(Family::move_to_current_runtime)
+        {
+            tracing::warn!(%error, "failed to keep the UDP socket open while the runtime shuts down");
+        }
+    }
 }
 
 impl AsyncUdpSocket for Mux {
     fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
-        Box::pin(Poller { mux: self, wait: None })
+        Box::pin(Poller { mux: self, wait: None, has_moved: false })
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
@@ -536,11 +552,18 @@ type Writable = Pin<Box<dyn Future<Output = io::Result<()>> + Send + Sync>>;
 struct Poller {
     mux: Arc<Mux>,
     wait: Option<Writable>,
+    has_moved: bool,
 }
 
 impl UdpPoller for Poller {
     fn poll_writable(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Self { mux, wait } = self.get_mut();
+        let Self { mux, wait, has_moved } = self.get_mut();
+        if !*has_moved && mux.has_moved.load(Ordering::Relaxed) {
+            // The previous runtime would never complete this future.
+            *wait = None;
+            *has_moved = true;
+        }
+
         let future = wait.get_or_insert_with(|| Box::pin(Arc::clone(mux).writable()));
         let outcome = ready!(future.as_mut().poll(cx));
         *wait = None;

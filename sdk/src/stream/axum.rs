@@ -10,8 +10,9 @@ use super::{Listener, PeerIdentity, Stream};
 
 /// Lets you pass a [`Listener`] to `axum::serve`. Requires the `axum` feature.
 ///
-/// `axum::serve` cannot detect that a listener has closed, so use [`Node::ended`] as its graceful
-/// shutdown signal.
+/// Stop the server before you call [`Node::leave`], so that requests in flight can finish.
+/// `axum::serve` cannot detect that a listener has closed, so also stop it on [`Node::ended`], which
+/// completes if the node is removed from the cluster.
 ///
 /// # Examples
 ///
@@ -22,12 +23,22 @@ use super::{Listener, PeerIdentity, Stream};
 ///
 /// let router: Router = Router::new().route("/", get(|| async { "hello" }));
 /// let listener = node.listen("web")?;
-/// axum::serve(listener, router).with_graceful_shutdown(node.ended()).await?;
+///
+/// let ended = node.ended();
+/// let stop = async {
+///     tokio::select! {
+///         _ = tokio::signal::ctrl_c() => {}
+///         () = ended => {}
+///     }
+/// };
+/// axum::serve(listener, router).with_graceful_shutdown(stop).await?;
+/// node.leave().await;
 /// # Ok(())
 /// # }
 /// ```
 ///
 /// [`Node::ended`]: crate::Node::ended
+/// [`Node::leave`]: crate::Node::leave
 impl axum::serve::Listener for Listener {
     type Io = Stream;
     type Addr = PeerIdentity;

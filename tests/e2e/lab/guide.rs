@@ -53,6 +53,7 @@ fn a_program_that_ends_after_its_write_is_heard() {
     let Some(machine) = Machine::new("a_program_that_ends_after_its_write_is_heard") else { return };
     let mut bob = started(&mut machine.program("listen"), "listening");
     greets(machine.program("dial"), "", &mut bob);
+    greets(machine.program("retry"), "", &mut bob);
 }
 
 #[test]
@@ -62,6 +63,10 @@ fn the_streams_of_the_programs_arrive() {
     greets(example(machine.lab.server(), "", &machine.server, "hello"), "bob replied: hello", &mut bob);
     greets(machine.program("send"), "", &mut bob);
     greets(machine.program("path"), "the path is direct", &mut bob);
+
+    succeeds(&mut machine.program("game"));
+    let is_frame = |line: &str| line.starts_with("alice sent: frame").then_some(());
+    bob.expect_line("a datagram", STEP_TIMEOUT, is_frame).expect("a datagram");
 }
 
 #[test]

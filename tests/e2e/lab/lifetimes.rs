@@ -1,4 +1,5 @@
-//! Plays random orders of open, write, finish, cancel, drop and leave on both sides of lossy paths.
+//! Plays random orders of open, write, finish, cancel, drop, leave and runtime shutdown on both sides
+//! of lossy and slow paths.
 //!
 //! Each side writes by its own connection, and reads the other's. A finished stream has to arrive whole. Only if the sender has called
 //! `close`, or the receiver has ended early, it is enough that the sender learns of the loss. `MEETPOINT_SEED` sets the first seed.
@@ -17,8 +18,9 @@ use meetpoint_test_support::lab::{keep_apart, lab_or_skip, runtime_on};
 use meetpoint_test_support::poll::wait_until;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+use tokio::runtime;
 use tokio::sync::Barrier;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 const SEEDS: u64 = 32;
@@ -26,6 +28,17 @@ const SEEDS_AT_ONCE: usize = 8;
 const LOSS_PERCENT: u32 = 5;
 /// Less than the default linger time, so that a call which runs into that fails the test.
 const STEP_TIMEOUT: Duration = Duration::from_secs(55);
+
+/// The uplink that all nodes of one side share in the test of a slow line.
+const SLOW_LINE: &str = "tbf rate 2mbit burst 16k latency 300ms";
+
+/// How one side shuts its node down.
+#[derive(Clone, Copy, PartialEq)]
+enum Ending {
+    Leave,
+    Drop,
+    RuntimeShutdown,
+}
 
 /// What one side has done and seen.
 #[derive(Debug, Default)]
@@ -159,7 +172,19 @@ async fn in_time<T>(seed: u64, step: &str, call: impl Future<Output = T>) -> T {
 
 async fn play(builder: Builder, peer: String, seed: u64, kind: PathKind, both: Arc<Barrier>) -> Record {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let node = builder.start().await.expect("a node");
+    let ending = [Ending::Drop, Ending::Leave, Ending::RuntimeShutdown][below(&mut rng, 3)];
+    let runtime =
+        runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+    // The other nodes use the shared runtime, which is checked for leftover tasks.
+    let host =
+        if ending == Ending::RuntimeShutdown { runtime.handle().clone() } else { runtime::Handle::current() };
+    let node = host.spawn(builder.start()).await.expect("no panic").expect("a node");
+    // A runtime cannot be dropped in a task, which would also happen if an assertion failed.
+    let (stop_runtime, stopping) = std::sync::mpsc::channel::<()>();
+    let stopped = spawn_blocking(move || {
+        let _ = stopping.recv();
+        drop(runtime);
+    });
     let protocol = node.protocol("play/1").expect("a protocol");
     both.wait().await;
     for _ in 0..below(&mut rng, 8) {
@@ -175,9 +200,8 @@ async fn play(builder: Builder, peer: String, seed: u64, kind: PathKind, both: A
         .shared();
     both.wait().await;
 
-    let is_dropped = below(&mut rng, 3) == 0;
     let record = Record { has_ended_early: below(&mut rng, 2) == 0, ..Record::default() };
-    let receipts = is_dropped.then(Vec::new);
+    let receipts = (ending == Ending::Drop).then(Vec::new);
     let mut writer =
         Writer { rng, connection: Some(outgoing), streams: Vec::new(), held: Vec::new(), receipts, record };
     for _ in 0..below(&mut writer.rng, 40) {
@@ -188,11 +212,20 @@ async fn play(builder: Builder, peer: String, seed: u64, kind: PathKind, both: A
         in_time(seed, "a receipt", writer.collect_receipts()).await;
         in_time(seed, "reading", reading.clone()).await;
     }
-    if !is_dropped {
-        let _ = timeout(moment(&mut writer.rng), node.leave()).await;
-        in_time(seed, "leave", node.leave()).await;
-        writer.record.known_lost.extend(node.undelivered().into_iter().flat_map(|report| report.streams));
+    match ending {
+        Ending::Leave => {
+            let _ = timeout(moment(&mut writer.rng), node.leave()).await;
+            in_time(seed, "leave", node.leave()).await;
+        }
+        Ending::RuntimeShutdown => {
+            drop(stop_runtime);
+            in_time(seed, "the runtime's shutdown", stopped).await.expect("no panic");
+            // The process could exit now.
+            assert!(writer.connection.iter().all(|held| held.reason().is_some()), "seed {seed}");
+        }
+        Ending::Drop => {}
     }
+    writer.record.known_lost.extend(node.undelivered().into_iter().flat_map(|report| report.streams));
     drop(node);
     in_time(seed, "a receipt after the end", writer.collect_receipts()).await;
     writer.record.received =
@@ -217,7 +250,7 @@ fn judge(seed: u64, sender: &Record, receiver: &Record) -> usize {
     if may_be_lost { 0 } else { sender.finished.len() }
 }
 
-fn check(test: &str, kind: PathKind) {
+fn check(test: &str, kind: PathKind, queue: Option<&str>) {
     let Some(mut lab) = lab_or_skip(test) else { return };
     let mut gateways = [(); 2].map(|()| lab.gateway(NatKind::PortRestricted).expect("a gateway"));
     if kind == PathKind::Relayed {
@@ -230,6 +263,9 @@ fn check(test: &str, kind: PathKind) {
             host,
             &format!("nft 'table ip t {{ chain loss {{ type filter hook input priority 0; {rule}; }}; }}'"),
         );
+        if let Some(queue) = queue {
+            shell(host, &format!("tc qdisc add $(ip route show default | grep -o 'dev [^ ]*') root {queue}"));
+        }
     }
     let data = tempfile::tempdir().expect("a directory");
     let relay = meetpoint_lab::SERVER_ADDRS[0].to_string();
@@ -257,16 +293,22 @@ fn check(test: &str, kind: PathKind) {
     for (host, runtime) in hosts.iter().zip(&runtimes) {
         let tasks = || runtime.metrics().num_alive_tasks();
         wait_until(|| tasks() == 0, || format!("{} tasks are left", tasks()));
-        assert_eq!(shell(host, "ss -Huan; ss -Htn state established").trim(), "");
+        let sockets = || shell(host, "ss -Huan; ss -Htn state established");
+        wait_until(|| sockets().trim().is_empty(), sockets);
     }
 }
 
 #[test]
 fn nothing_is_lost_in_silence_on_a_direct_path() {
-    check("nothing_is_lost_in_silence_on_a_direct_path", PathKind::Direct);
+    check("nothing_is_lost_in_silence_on_a_direct_path", PathKind::Direct, None);
 }
 
 #[test]
 fn nothing_is_lost_in_silence_through_the_relay() {
-    check("nothing_is_lost_in_silence_through_the_relay", PathKind::Relayed);
+    check("nothing_is_lost_in_silence_through_the_relay", PathKind::Relayed, None);
+}
+
+#[test]
+fn nothing_is_lost_in_silence_on_a_slow_line() {
+    check("nothing_is_lost_in_silence_on_a_slow_line", PathKind::Direct, Some(SLOW_LINE));
 }

@@ -12,14 +12,14 @@ use tokio::time::timeout;
 use super::sdk::{builder, pair, serve, start};
 use crate::common::nodes::echo;
 
-async fn with_server(test: impl AsyncFnOnce(&Server)) {
+pub(super) async fn with_server(test: impl AsyncFnOnce(&Server)) {
     let data = tempfile::tempdir().expect("a directory");
     let server = serve(data.path());
     timeout(2 * STEP_TIMEOUT, Box::pin(test(&server))).await.expect("no call hangs");
 }
 
 /// The most that a new connection accepts while its peer is not running.
-const INITIAL_WINDOW: usize = 40 << 10;
+pub(super) const INITIAL_WINDOW: usize = 40 << 10;
 
 /// Waits until a node has given up a path that became idle just now.
 async fn outlast_an_idle_path(server: &Server, node: &Node) {

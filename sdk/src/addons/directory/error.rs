@@ -95,8 +95,9 @@ impl From<ProtocolError> for DirectoryError {
 }
 
 impl DirectoryError {
-    /// Whether the same request may succeed later.
-    pub(super) fn is_transient(&self) -> bool {
+    /// Returns `true` if the same request may succeed later.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
         match self {
             Self::Refused { status, .. } => is_transient(*status),
             Self::NoServer | Self::Open(_) | Self::Http(_) => true,

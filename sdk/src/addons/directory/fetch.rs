@@ -17,7 +17,7 @@ use super::serve::PROTOCOL;
 use super::work::Work;
 use crate::api::connect_error::ConnectError;
 use crate::api::connection::Connection;
-use crate::api::dialer::Dialer;
+use crate::api::dialer::{Dialer, Wait};
 use crate::api::path_info::PathKind;
 
 /// Holders that are asked, the nearest first. The others are hardly better.
@@ -99,7 +99,7 @@ pub(super) async fn fetch(node: &Inner, block: Block, target: &Path) -> Result<H
 }
 
 async fn connect(dialer: &Dialer, holder: &Holder) -> Result<Connection, Miss> {
-    let connecting = dialer.connect(PROTOCOL, holder.node_id.into(), false);
+    let connecting = dialer.connect(PROTOCOL, holder.node_id.into(), Wait::ForServer);
     Ok(timeout(CONNECT_TIMEOUT, connecting).await??)
 }
 

@@ -32,6 +32,14 @@ pub enum LogError {
     NodeEnded,
 }
 
+impl LogError {
+    /// Returns `true` if the same call may succeed later without a change of configuration.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Unavailable(_) | Self::Unknown(_) | Self::Refused(Refusal::Unavailable(_)))
+    }
+}
+
 /// The error for an answer that does not fit its request.
 pub(super) fn unexpected() -> LogError {
     LogError::Unknown("unexpected response from the server".to_owned())

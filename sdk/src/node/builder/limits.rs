@@ -11,6 +11,8 @@ use crate::quic::ReceiveLimits;
 const MIN_RETRY: Duration = Duration::from_millis(10);
 /// Upper limit for the path loss timeout, the linger timeout and the maximum age of a datagram.
 const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
+/// Upper limit for [`Builder::max_streams`]. Each connection allocates some state for every stream.
+const MAX_STREAMS: u32 = 65_536;
 /// Stands in for an unlimited duration. `Duration::MAX` would overflow an `Instant`.
 const FOREVER: Duration = Duration::from_hours(24 * 365 * 30);
 
@@ -118,16 +120,17 @@ impl Builder {
         self
     }
 
-    /// Sets how long a closing connection keeps trying to deliver data that has already been
+    /// Limits the total time that a closing connection spends delivering data that has already been
     /// written.
     ///
     /// A connection *lingers* in this way when its last handle is dropped, when you call
-    /// [`Connection::close_gracefully`], and when the node leaves the cluster or is dropped. It
+    /// [`Connection::close_gracefully`], and when the node or its Tokio runtime shuts down. It
     /// closes as soon as the peer has acknowledged all data. During a graceful close or a node
     /// shutdown, it also gives up if the peer does not respond for 10 seconds.
     /// [`Node::undelivered`] lists the connections that closed with unacknowledged data.
     ///
-    /// Defaults to 60 seconds and is capped at one day.
+    /// By default, a connection lingers for as long as it makes progress, and gives up when no data
+    /// has been acknowledged for 60 seconds. The limit replaces that rule, and is capped at one day.
     ///
     /// # Examples
     ///
@@ -149,7 +152,20 @@ impl Builder {
     ///
     /// [`Connection::close_gracefully`]: crate::Connection::close_gracefully
     pub fn linger(mut self, limit: Duration) -> Self {
-        self.connections.linger = limit.min(MAX_WAIT);
+        self.connections.linger = Some(limit.min(MAX_WAIT));
+        self
+    }
+
+    /// Sets how many streams a peer may have open on each connection to this node.
+    ///
+    /// The limit applies separately to bidirectional and unidirectional streams. A peer that reaches
+    /// it waits until a stream closes, and logs a warning if none does within two seconds. Streams
+    /// from [`Node::dial`] are not limited, because each of them has its own connection.
+    ///
+    /// Defaults to 256. The value is clamped to the range from 1 to 65,536. A higher limit makes
+    /// every connection use more memory.
+    pub fn max_streams(mut self, streams: u32) -> Self {
+        self.quic.max_streams = streams.clamp(1, MAX_STREAMS);
         self
     }
 

@@ -18,17 +18,16 @@ use super::Builder;
 use crate::api::context::NodeContext;
 use crate::api::dialer::Dialer;
 use crate::api::lifetime::Connections;
-use crate::api::protocol::Protocol;
 use crate::api::shared::Shared;
 use crate::driver::{Driver, Parts, Stage};
 use crate::key::NodeKey;
 use crate::network::egress::{Egress, ProxySetting};
 use crate::node::addons::Addons;
 use crate::node::first_join::wait_for_first_join;
-use crate::node::start_error::{StartError, parse_secrets};
+use crate::node::start_error::{PERMANENT, StartError, parse_secrets};
 use crate::node::{Node, Started};
+use crate::quic::Quic;
 use crate::quic::allowlist::PeerAllowlist;
-use crate::quic::{DEFAULT_PROTOCOL, Quic};
 use crate::server::secret_trust::SecretTrust;
 use crate::server::stream::OpenError;
 use crate::server::tls::Pins;
@@ -37,7 +36,7 @@ use crate::socket::mux::{BindAddrs, BindError, Mux};
 use crate::socket::paths::PathTable;
 use crate::sources::pool::{self, ConnectFailures, InitialServers, Pool, Server};
 use crate::sources::{MAX_SOURCES, ServerError, Sources, nearest};
-use crate::tasks::Tasks;
+use crate::tasks::Runtimes;
 
 /// The seed address of a local server that runs with the default settings.
 const DEFAULT_SEED: &str = "default@127.0.0.1:8080";
@@ -165,11 +164,12 @@ impl Builder {
         pool::add_known(&mut servers, &self.known_servers, self.insecure_http);
         let has_pass = self.pass.is_some();
         let proxy = servers.iter().find_map(|server| egress.proxy_for(&server.url.host, true).ok()?);
+        let _runtimes = start_background_thread().await?;
         let (started, driver) = self.assemble(&servers, sources, egress)?;
         let mut stage = started.stage.clone();
         let cancel = started.context.cancel.clone();
         let node = Node::new(started);
-        node.tasks().spawn("shutdown", driver.run());
+        node.dialer().background.spawn("shutdown", driver.run());
         // From this point on, dropping the node stops the driver.
         match wait_for_first_join(&mut stage, deadline, after_approval, waits_for_portal).await {
             Some(Stage::Joined) if has_pass => Ok(Node { name: node.current_name().into(), ..node }),
@@ -259,7 +259,6 @@ impl Builder {
         let (commands, command_queue) = mpsc::channel(COMMAND_QUEUE);
         let failures = ConnectFailures::new(servers, !self.sources.is_empty());
         let (stage, stages) = watch::channel(Stage::Starting(failures.clone()));
-        let tasks = Tasks::in_current_runtime();
         let cancel = CancellationToken::new();
         let parts = Parts {
             agent: Agent::with_servers(config, servers.iter().map(|server| server.rank).collect(), seed),
@@ -286,14 +285,20 @@ impl Builder {
             detours: self.detours,
             pass: self.pass,
         };
-        let dialer =
-            Dialer::new(key.id(), shared, commands, quic, tasks.clone(), Arc::clone(&parts.connections));
-        let protocol = Protocol::new(DEFAULT_PROTOCOL, dialer.clone()).map_err(|e| io(&e))?;
+        let dialer = Dialer::new(key.id(), shared, commands, quic, Arc::clone(&parts.connections));
+        let tasks = dialer.background.new_group();
+        let (protocol, registered) = self.declarations.register(&dialer)?;
         let context = NodeContext::new(dialer, key, cluster, datacenter, cancel).map_err(|e| io(&e))?;
         let addons = Addons::new(&context, self.directory).map_err(|e| io(&e))?;
-        let started = Started { name: own_name, context, protocol, addons, mux, stage: stages };
-        Ok((started, Driver::new(parts, acceptor, tasks.new_group())))
+        let started = Started { name: own_name, context, protocol, registered, addons, mux, stage: stages };
+        Ok((started, Driver::new(parts, acceptor, tasks)))
     }
+}
+
+/// Starts the background thread from a task, so that it inherits the settings of the runtime's threads.
+async fn start_background_thread() -> Result<Arc<Runtimes>, StartError> {
+    let started = tokio::spawn(async { Runtimes::current() }).await.unwrap_or_else(|error| Err(error.into()));
+    started.map_err(|error| StartError::Io(format!("failed to start the background thread: {error}")))
 }
 
 /// Returns the cluster name with its registered casing, if the server rejected the configured name
@@ -347,6 +352,6 @@ fn hopeless_error(failures: &ConnectFailures) -> StartError {
     match failures.permanent_failure() {
         Some(error) if matches!(*error, OpenError::PlainRefused { .. }) => StartError::PlainHttp(error),
         Some(error) if matches!(*error, OpenError::Sealed { .. }) => StartError::Sealed(error),
-        _ => StartError::NoServer { last: failures.to_string() },
+        _ => StartError::NoServer { last: format!("{failures}{PERMANENT}") },
     }
 }

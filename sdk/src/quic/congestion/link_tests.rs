@@ -20,7 +20,8 @@ const LOSSY: Line = Line { lost_permille: 10, ..DSL };
 const MAX_OVERFLOW_PERCENT: f64 = 3.0;
 
 fn meetpoint() -> TransportConfig {
-    let mut config = transport_config(Duration::from_secs(60), PathProfile::default());
+    let mut config =
+        transport_config(Duration::from_secs(60), crate::quic::DEFAULT_MAX_STREAMS, PathProfile::default());
     // The task that grows the window does not run in the simulation.
     config.receive_window((64_u32 << 20).into()).initial_rtt(Duration::from_millis(100));
     config

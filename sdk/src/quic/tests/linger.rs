@@ -22,7 +22,7 @@ async fn each_half_of_a_stream_counts_until_it_is_dropped() {
     let is_dropped = || streams.dropped(&ab).now_or_never().is_some();
     assert!(is_dropped());
     let (mut send, recv) = ab.open_bi().await.unwrap();
-    streams.track(&send);
+    streams.track(&ab, &send);
     assert!(!is_dropped());
     send.reset(1_u32.into()).unwrap();
     drop(send);
@@ -32,11 +32,35 @@ async fn each_half_of_a_stream_counts_until_it_is_dropped() {
 }
 
 #[tokio::test]
+async fn without_a_usable_count_a_connection_never_closes_under_a_stream() {
+    let missing = |_: &Connection| None;
+    let blind_to_streams = |_: &Connection| Some(1);
+
+    for counter in [missing, blind_to_streams] {
+        let (_a, _b, ab, ba) = pair().await;
+        let sender = Streams::with_counter(&ab, counter);
+        let receiver = Streams::with_counter(&ba, counter);
+        assert!(sender.dropped(&ab).now_or_never().is_some());
+
+        let mut send = ab.open_uni().await.unwrap();
+        sender.track(&ab, &send);
+        send.write_all(b"hello").await.unwrap();
+        let _recv = ba.accept_uni().await.unwrap();
+        receiver.track_receiver(&ba);
+        assert!(sender.dropped(&ab).now_or_never().is_none());
+        assert!(receiver.dropped(&ba).now_or_never().is_none());
+
+        drop(send);
+        timeout(TEST_TIMEOUT, sender.dropped(&ab)).await.expect("a side that only sends still closes");
+    }
+}
+
+#[tokio::test]
 async fn lost_bytes_of_an_open_stream_are_repeated_before_the_close() {
     let (a, b, ab, ba) = pair().await;
     let streams = Streams::new(&ab);
     let mut send = ab.open_uni().await.unwrap();
-    streams.track(&send);
+    streams.track(&ab, &send);
     a.mux.paths().remove(&b.id);
     send.write_all(&pattern(3_000)).await.unwrap();
     assert!(!flush(&ab, &streams, Duration::from_millis(100)).await, "the peer is silent");
@@ -56,7 +80,7 @@ async fn reset_streams_do_not_accumulate_and_later_ones_are_flushed() {
     let streams = Streams::new(&ab);
     for _ in 0..1_200 {
         let mut send = ab.open_uni().await.unwrap();
-        streams.track(&send);
+        streams.track(&ab, &send);
         assert_eq!(streams.acknowledged().now_or_never(), None);
         send.reset(1_u32.into()).unwrap();
         ba.accept_uni().await.unwrap();

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use quinn::udp::{RecvMeta, Transmit, UdpSocketState};
-use socket2::{Domain, Protocol, Socket, Type};
+use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use thiserror::Error;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
@@ -67,6 +67,16 @@ impl Family {
     /// The socket, for the time of one call.
     pub(super) fn socket(&self) -> io::Result<Arc<UdpSocket>> {
         self.socket.read().clone().ok_or_else(|| io::ErrorKind::NotConnected.into())
+    }
+
+    /// Replaces the socket with a duplicate that is registered with the caller's runtime.
+    pub(super) fn move_to_current_runtime(&self) -> io::Result<()> {
+        if let Some(socket) = &mut *self.socket.write() {
+            let duplicate = SockRef::from(&**socket).try_clone()?;
+            duplicate.set_nonblocking(true)?;
+            *socket = Arc::new(UdpSocket::from_std(duplicate.into())?);
+        }
+        Ok(())
     }
 
     pub(super) fn close(&self) {
