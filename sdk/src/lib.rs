@@ -275,10 +275,11 @@ pub mod streams {
 #[doc(hidden)]
 pub use {directory::Directory, sources::ServerError};
 
-// These items exist for the `meetpoint` binary and the cluster layer.
+// These items exist for the `meetpoint` binary, the cluster layer and the language bindings.
 #[doc(hidden)]
 pub use {
     meetpoint_proto::wire::{MemberReport, MemberWork, ServiceWork},
+    quic::phrases::{LINGER_EXPIRED, STALLED},
     server::examine::examine_server,
     server::signed_request::SignedRequest,
     server::stream::{ServerStream, open_private_stream, open_stream},

@@ -325,13 +325,10 @@ impl Quic {
                     .map_or_else(|| self.endpoint.connect_with(config.clone(), addr, SERVER_NAME), Ok)
                     .map_err(|_endpoint_stopped| ConnectError::Closing)?;
                 let replaced = async {
-                    // While other handshakes complete, this one is only slow.
-                    let mut completed = None;
-                    while completed.replace(queue.completed()) != Some(queue.completed()) {
-                        sleep(STALE_AFTER.max(rtt * STALE_ROUNDS)).await;
-                        self.paths.wait_for_route_change(peer, route).await;
-                        self.paths.wait_for_path(peer).await;
-                    }
+                    sleep(STALE_AFTER.max(rtt * STALE_ROUNDS)).await;
+                    sleep(queue.expected_delay()).await;
+                    self.paths.wait_for_route_change(peer, route).await;
+                    self.paths.wait_for_path(peer).await;
                 };
                 tokio::select! {
                     biased;

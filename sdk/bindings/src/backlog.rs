@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use meetpoint::{LINGER_EXPIRED, STALLED};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -13,10 +14,6 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 /// How long a flush waits for a peer that accepts no data. Flow control grants credit in large
 /// steps, so a slow reader can appear to be idle for many seconds.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-
-// These are the SDK's own close phrases, which peers report as `CloseReason::TimedOut`.
-const LINGER_EXPIRED: &str = "the linger timeout expired before the peer acknowledged all data";
-const STALLED: &str = "the peer stopped responding before it acknowledged all data";
 
 /// The queued writes of all byte streams of a node. Clones share the same state.
 #[derive(Debug, Clone, Default)]

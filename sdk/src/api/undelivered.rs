@@ -34,8 +34,8 @@ pub struct Undelivered {
 impl Undelivered {
     fn amount(&self) -> String {
         match (self.bytes, self.streams.len()) {
+            (Some(0), _) | (None, 0) => String::new(),
             (Some(bytes), _) => format!(" (about {bytes} bytes are unacknowledged)"),
-            (None, 0) => String::new(),
             (None, 1) => " (1 stream is incomplete)".to_owned(),
             (None, streams) => format!(" ({streams} streams are incomplete)"),
         }

@@ -5,6 +5,7 @@
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -13,6 +14,7 @@ use super::{ConnectError, HANDSHAKE_TIMEOUT};
 
 /// The number of concurrent outgoing handshakes with one peer.
 const SLOTS: usize = 32;
+const DELAY_PER_HANDSHAKE: Duration = Duration::from_millis(250);
 
 /// The queue of outgoing handshakes with one peer.
 #[derive(Debug)]
@@ -27,8 +29,10 @@ impl HandshakeQueue {
         Self { slots: Semaphore::new(SLOTS), completed: AtomicU64::new(0) }
     }
 
-    pub(super) fn completed(&self) -> u64 {
-        self.completed.load(Relaxed)
+    /// Returns how much the other running handshakes may delay this one on a busy machine.
+    pub(super) fn expected_delay(&self) -> Duration {
+        let others = (SLOTS - self.slots.available_permits()).saturating_sub(1);
+        DELAY_PER_HANDSHAKE * others as u32
     }
 
     /// Runs a handshake when its turn comes. It waits for as long as earlier ones keep completing.
@@ -38,10 +42,10 @@ impl HandshakeQueue {
     ) -> Result<T, ConnectError> {
         let mut acquiring = pin!(self.slots.acquire());
         let _slot = loop {
-            let completed = self.completed();
+            let completed = self.completed.load(Relaxed);
             match timeout(HANDSHAKE_TIMEOUT, &mut acquiring).await {
                 Ok(slot) => break slot,
-                Err(_) if self.completed() == completed => return Err(ConnectError::TimedOut),
+                Err(_) if self.completed.load(Relaxed) == completed => return Err(ConnectError::TimedOut),
                 Err(_) => {}
             }
         };
@@ -56,8 +60,6 @@ impl HandshakeQueue {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use futures_util::future::join_all;
     use tokio::time::{Instant, sleep};
 

@@ -80,6 +80,8 @@ async fn follow(
     mut route: Option<Route>,
 ) -> Infallible {
     let mut last_used = route;
+    // The traffic up to the last time the path was known to work, or `None` after an outage.
+    let mut settled = route.map(|_| Traffic { stream_frames: 0, ..Traffic::of(connection) });
     route = paths.wait_for_route_change(peer, route).await;
     loop {
         if let Some(new) = route
@@ -89,8 +91,14 @@ async fn follow(
         }
 
         let resuming = async {
-            if route.is_some() {
+            if route.is_none() {
+                settled = None;
+            } else if settled.is_none_or(|before| Traffic::of(connection).has_data_since(before)) {
+                // Idle connections are skipped, because hundreds of probes would slow down the new
+                // path enough to cause yet another change.
+                let traffic = Traffic::of(connection);
                 resume(connection).await;
+                settled = Some(traffic);
             }
             std::future::pending::<Infallible>().await
         };
@@ -98,6 +106,30 @@ async fn follow(
             never = resuming => match never {},
             route = paths.wait_for_route_change(peer, route) => route,
         };
+    }
+}
+
+/// A connection's counters for both directions.
+#[derive(Clone, Copy)]
+struct Traffic {
+    stream_frames: u64,
+    bytes: u64,
+}
+
+impl Traffic {
+    /// Fewer bytes cannot fill a congestion window, even if all of them were lost.
+    const MAX_IDLE_BYTES: u64 = 2_000;
+
+    fn of(connection: &Connection) -> Self {
+        let stats = connection.stats();
+        Self {
+            stream_frames: stats.frame_tx.stream + stats.frame_rx.stream,
+            bytes: stats.udp_tx.bytes + stats.udp_rx.bytes,
+        }
+    }
+
+    fn has_data_since(self, before: Self) -> bool {
+        self.stream_frames > before.stream_frames || self.bytes > before.bytes + Self::MAX_IDLE_BYTES
     }
 }
 
