@@ -74,6 +74,7 @@ pub use error::ConnectError;
 pub(crate) use error::{CLOSE_BUSY, CLOSE_LOST, CLOSE_NOT_ACCEPTED, is_turned_away};
 pub(crate) use handshake_queue::HandshakeQueue;
 pub(crate) use head_start::EarlyHandshake;
+use head_start::EarlyHandshakes;
 pub use protocols::ProtocolError;
 use protocols::Protocols;
 pub(crate) use protocols::{ACCEPT_QUEUE, Accepted, Accepting};
@@ -211,6 +212,7 @@ pub(crate) struct Quic {
     identity: Arc<CertifiedKey>,
     protocols: Arc<Protocols>,
     budget: Arc<Budget>,
+    early: Arc<EarlyHandshakes>,
     path_loss_timeout: Duration,
     max_streams: u32,
     hurry: Arc<Notify>,
@@ -258,6 +260,7 @@ impl Quic {
             identity,
             protocols,
             budget,
+            early: Arc::default(),
             path_loss_timeout,
             max_streams,
             hurry,
@@ -307,7 +310,7 @@ impl Quic {
         protocol: &[u8],
         liveness: Liveness,
     ) -> Result<Connection, ConnectError> {
-        let mut early = early.and_then(|early| self.adopt_early(peer, early));
+        let mut early = early.and_then(|early| early.adopt(peer));
         if self.paths.route_to(peer).is_none() {
             return Err(ConnectError::NoPath);
         }

@@ -232,6 +232,7 @@ impl Driver {
             self.parts.shared.forget_path(&peer);
             tracing::warn!(%peer, remote = %path.pair.remote, %error, "failed to set path to peer");
         }
+        self.parts.quic.review_early_handshake(Instant::now(), &peer);
         self.parts.mux.end_head_start(&peer);
         self.parts.mux.release_early_packets(Instant::now());
     }

@@ -3,9 +3,11 @@
 //! Until the path is verified, the socket only sends the first Initial packets, and does not
 //! deliver the response. The handshake therefore cannot complete on an unverified path.
 
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
+use parking_lot::Mutex;
 use quinn::Connecting;
 
 use super::{Liveness, Quic, SERVER_NAME};
@@ -17,10 +19,24 @@ const MAX_ROUND_TRIPS: u32 = 2;
 
 /// A handshake that was started before its path was verified. Dropping it cancels the handshake.
 #[derive(Debug)]
-pub(crate) struct EarlyHandshake {
+pub(crate) struct EarlyHandshake(Arc<Attempt>);
+
+/// The early handshakes that are waiting for their paths.
+#[derive(Debug, Default)]
+pub(super) struct EarlyHandshakes(Mutex<Vec<Weak<Attempt>>>);
+
+#[derive(Debug)]
+struct Attempt {
     peer: NodeId,
     usable_until: Instant,
-    connecting: Connecting,
+    connecting: Mutex<Option<Connecting>>,
+}
+
+impl EarlyHandshake {
+    /// Returns the handshake, unless it is with another peer or has been canceled.
+    pub(super) fn adopt(self, peer: &NodeId) -> Option<Connecting> {
+        self.0.connecting.lock().take_if(|_| self.0.peer == *peer)
+    }
 }
 
 impl Quic {
@@ -28,16 +44,32 @@ impl Quic {
     pub(crate) fn start_early(&self, peer: NodeId, rtt: Duration, protocol: &[u8]) -> Option<EarlyHandshake> {
         let config = self.client_config(&peer, rtt, protocol, Liveness::WATCHED).ok()?;
         let addr = SyntheticAddr::of(&peer).socket_addr();
-        let connecting = self.endpoint.connect_with(config, addr, SERVER_NAME).ok()?;
+        let connecting = Mutex::new(Some(self.endpoint.connect_with(config, addr, SERVER_NAME).ok()?));
+        let attempt =
+            Arc::new(Attempt { peer, usable_until: Instant::now() + rtt * MAX_ROUND_TRIPS, connecting });
 
-        Some(EarlyHandshake { peer, usable_until: Instant::now() + rtt * MAX_ROUND_TRIPS, connecting })
+        let mut waiting = self.early.0.lock();
+        waiting.retain(|attempt| attempt.strong_count() > 0);
+        waiting.push(Arc::downgrade(&attempt));
+        Some(EarlyHandshake(attempt))
     }
 
-    /// Returns the handshake if it suits the path that has now been verified for `peer`.
-    pub(super) fn adopt_early(&self, peer: &NodeId, early: EarlyHandshake) -> Option<Connecting> {
-        // A connection only uses jumbo packets if they were enabled when it started.
-        let is_usable =
-            early.peer == *peer && Instant::now() < early.usable_until && !self.paths.is_jumbo(peer);
-        is_usable.then_some(early.connecting)
+    /// Cancels an early handshake with `peer` if it does not suit the path that was just verified.
+    ///
+    /// This must happen before the peer's response is delivered. Otherwise, the handshake could
+    /// complete first, and the peer would accept a connection that is never used.
+    pub(crate) fn review_early_handshake(&self, now: Instant, peer: &NodeId) {
+        self.early.0.lock().retain(|attempt| {
+            let Some(attempt) = attempt.upgrade() else { return false };
+            if attempt.peer != *peer {
+                return true;
+            }
+
+            // A connection only uses jumbo packets if they were enabled when it started.
+            if now >= attempt.usable_until || self.paths.is_jumbo(peer) {
+                *attempt.connecting.lock() = None;
+            }
+            false
+        });
     }
 }

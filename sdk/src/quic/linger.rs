@@ -71,7 +71,11 @@ async fn probe_until_quiet(connection: &Connection, signals: &Signals) {
     let mut quiet_since = Instant::now();
     let mut is_last = false;
     loop {
+        let lost = connection.stats().path.lost_packets;
         probe(connection, signals).await;
+
+        // The data of a packet that was just declared lost may still be waiting for the pacer.
+        is_last &= connection.stats().path.lost_packets == lost;
         let after = stream_frames();
         if after != before {
             before = after;

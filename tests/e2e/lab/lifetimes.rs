@@ -193,11 +193,12 @@ async fn play(builder: Builder, peer: String, seed: u64, kind: PathKind, both: A
     // Enough losses in a row make a handshake time out.
     let connecting = protocol.connect(&peer).or_else(|_| protocol.connect(&peer));
     let outgoing = in_time(seed, "connect", connecting).await.expect("a connection");
-    let incoming = in_time(seed, "accept", protocol.accept()).await;
+    let incoming = in_time(seed, "accept", protocol.accept()).await.expect("a connection");
     in_time(seed, "the path", outgoing.path().wait_for(|path| path.kind == kind)).await.expect("the path");
-    let reading = tokio::spawn(read_all(incoming.expect("a connection"), below(&mut rng, 3) == 0))
-        .map(Result::ok)
-        .shared();
+    let reading = tokio::spawn(read_all(incoming.clone(), below(&mut rng, 3) == 0)).map(Result::ok).shared();
+    both.wait().await;
+    assert_eq!(incoming.reason(), None, "seed {seed}: the accepted connection was abandoned");
+    drop(incoming);
     both.wait().await;
 
     let record = Record { has_ended_early: below(&mut rng, 2) == 0, ..Record::default() };

@@ -208,7 +208,7 @@ async fn a_node_that_has_to_leave_says_why() {
     let mut b = Node::new(2);
     introduce(&a, &b);
     let (_ab, ba) = connect(&a, &mut b).await;
-    a.quic.abort("its key is in use");
+    a.quic.abort_all("its key is in use");
     let why = timeout(TEST_TIMEOUT, ba.closed()).await.unwrap().to_string();
     assert!(why.contains("its key is in use"), "{why}");
 }
