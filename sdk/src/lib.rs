@@ -279,7 +279,7 @@ pub use {directory::Directory, sources::ServerError};
 #[doc(hidden)]
 pub use {
     meetpoint_proto::wire::{MemberReport, MemberWork, ServiceWork},
-    quic::phrases::{LINGER_EXPIRED, STALLED},
+    quic::phrases::LINGER_EXPIRED,
     server::examine::examine_server,
     server::signed_request::SignedRequest,
     server::stream::{ServerStream, open_private_stream, open_stream},

@@ -314,13 +314,16 @@ impl Quic {
         if self.paths.route_to(peer).is_none() {
             return Err(ConnectError::NoPath);
         }
-        let config = self.client_config(peer, rtt, protocol, liveness).map_err(|error| {
-            // These settings worked at the endpoint's start, so this is a bug.
-            tracing::error!(%error, "failed to build QUIC client configuration");
-            ConnectError::Closing
-        })?;
         let addr = SyntheticAddr::of(peer).socket_addr();
         let handshakes = async {
+            // Needless retransmissions would multiply the load of a burst.
+            let initial_rtt = rtt + queue.expected_delay() / STALE_ROUNDS;
+            let config = self.client_config(peer, initial_rtt, protocol, liveness).map_err(|error| {
+                // These settings worked at the endpoint's start, so this is a bug.
+                tracing::error!(%error, "failed to build QUIC client configuration");
+                ConnectError::Closing
+            })?;
+
             loop {
                 let route = self.paths.route_to(peer);
                 let connecting = early
@@ -340,10 +343,7 @@ impl Quic {
                 }
             }
         };
-        let limited = async {
-            timeout(ALL_HANDSHAKES_TIMEOUT, handshakes).await.unwrap_or(Err(ConnectError::TimedOut))
-        };
-        queue.run(limited).await
+        queue.run(rtt, handshakes).await
     }
 
     /// Waits until the peer of a connection is lost, and returns the reason.

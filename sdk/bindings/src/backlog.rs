@@ -5,15 +5,11 @@
 
 use std::time::Duration;
 
-use meetpoint::{LINGER_EXPIRED, STALLED};
-use tokio::time::{sleep, timeout};
+use meetpoint::Connection;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
-
-/// How long a flush waits for a peer that accepts no data. Flow control grants credit in large
-/// steps, so a slow reader can appear to be idle for many seconds.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The queued writes of all byte streams of a node. Clones share the same state.
 #[derive(Debug, Clone, Default)]
@@ -49,16 +45,14 @@ impl Backlog {
         self.operations.wait().await;
     }
 
-    /// Completes when a blocked write should fail so that the node can leave, and returns why.
-    pub(crate) async fn stalled(&self) -> &'static str {
+    /// Completes when a blocked write should fail so that the node can leave.
+    pub(crate) async fn stalled(&self, connection: &Connection) {
         self.flushing.cancelled().await;
 
         if self.linger.is_some() {
             self.expired.cancelled().await;
-            LINGER_EXPIRED
         } else {
-            sleep(STALL_TIMEOUT).await;
-            STALLED
+            connection.no_progress().await;
         }
     }
 }

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use meetpoint::{Connection, OwnedReadHalf, OwnedWriteHalf};
+use meetpoint::{Connection, LINGER_EXPIRED, OwnedReadHalf, OwnedWriteHalf};
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _};
 use tokio::sync::Mutex;
 
@@ -71,6 +71,7 @@ impl ByteStream {
     /// # Errors
     /// Fails if this write or an earlier one has failed.
     pub fn write(&self, data: Bytes) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
+        self.connection.count_buffered(data.len());
         self.sender.write(data)
     }
 
@@ -99,19 +100,17 @@ struct Writer {
 
 impl Writer {
     async fn write_all(&mut self, mut data: Bytes) -> io::Result<()> {
+        let connection = self.half.connection().clone();
+
         while !data.is_empty() {
             tokio::select! {
                 biased;
                 written = self.half.write_buf(&mut data) => {
                     written?;
                 }
-                reason = self.endpoint.backlog.stalled() => {
-                    let connection = self.half.connection();
-                    let peer = connection.peer_name();
-                    tracing::warn!("discarding at least {} bytes for {peer}: {reason}", data.len());
-
+                () = self.endpoint.backlog.stalled(&connection) => {
                     // This fails the next write, and keeps the peer from seeing a regular EOF.
-                    connection.close(0, reason);
+                    connection.close(0, LINGER_EXPIRED);
                 }
             }
         }

@@ -94,7 +94,13 @@ impl Failure {
             (None, CloseReason::ClosedByPeer { message, .. }) => message.clone(),
             (None, reason) => reason.to_string(),
         };
-        if !failure.text.contains(&detail) {
+        if !matches!(
+            reason,
+            CloseReason::Closed | CloseReason::ClosedByPeer { .. } | CloseReason::ProtocolViolation
+        ) {
+            // quinn's text would only add the wording of the wire protocol.
+            failure.text = format!("connection lost: {detail}");
+        } else if !failure.text.contains(&detail) {
             failure.text = format!("{}: {detail}", failure.text);
         }
 

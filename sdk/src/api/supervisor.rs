@@ -19,7 +19,7 @@ use crate::quic::{CLOSE_LOST, Quic, is_turned_away, linger};
 /// How long a graceful close waits for an unresponsive peer. This is long enough to repair a path.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection lingers by default while none of its data is acknowledged.
-const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The supervisor of one connection.
 pub(super) struct Supervisor {
@@ -79,7 +79,10 @@ impl Supervisor {
             () = closing.cancelled() => "",
             end = dropped => return end,
         };
-        self.linger(STALL_TIMEOUT, reason).await
+
+        // Giving up early is only worth it if there may be nothing left to deliver.
+        let has_data = self.state.delivery.unacknowledged() > 0;
+        self.linger(if has_data { PROGRESS_TIMEOUT } else { STALL_TIMEOUT }, reason).await
     }
 
     async fn linger<'a>(&self, stall_timeout: Duration, reason: &'a str) -> End<'a> {
@@ -133,7 +136,7 @@ impl Supervisor {
     fn report(&self, streams: Vec<StreamId>, error: &ConnectionError) {
         let state = &*self.state;
         let delivery = &state.delivery;
-        let bytes = if is_turned_away(error) { delivery.written() } else { delivery.unacknowledged() };
+        let bytes = if is_turned_away(error) { delivery.submitted() } else { delivery.unacknowledged() };
         let report = Undelivered {
             peer: state.peer,
             peer_name: state.identity.name.to_string(),
@@ -143,11 +146,13 @@ impl Supervisor {
             reason: state.describe(error),
         };
 
-        // After a drop, the application has no handle left that could return the error.
+        // For a `Connection`, it is unknown whether anything was lost. Only warn if the application
+        // has no handle left that could return the error.
         let is_dropped = state.released.is_cancelled() || state.node.end_reason() == Some(NODE_DROPPED);
+        let is_notable = report.bytes.map_or(state.is_lingering() && is_dropped, |bytes| bytes > 0);
         let is_deliberate = is_node_end(error)
             || matches!(state.reason(error), CloseReason::Closed | CloseReason::ClosedByPeer { .. });
-        if state.is_lingering() && is_dropped && report.bytes != Some(0) && !is_deliberate {
+        if is_notable && !is_deliberate {
             tracing::warn!("{report}");
         } else {
             tracing::debug!("{report}");

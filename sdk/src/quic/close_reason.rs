@@ -159,6 +159,16 @@ impl CloseReason {
             }
             ConnectionError::LocallyClosed => Self::Closed,
             ConnectionError::TimedOut => Self::TimedOut,
+            // The peer gave up waiting for the last packet of the handshake.
+            ConnectionError::ConnectionClosed(close)
+                if close.error_code == TransportErrorCode::APPLICATION_ERROR =>
+            {
+                Self::TimedOut
+            }
+            // This responds to a close that was lost.
+            ConnectionError::ConnectionClosed(close) if close.error_code == TransportErrorCode::NO_ERROR => {
+                Self::Reset
+            }
             error if *error == ConnectionError::Reset || is_refusal(error) => Self::Reset,
             _ => Self::ProtocolViolation,
         }

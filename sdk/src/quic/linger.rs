@@ -29,6 +29,8 @@ const SECOND_PACKET_DELAY: Duration = Duration::from_millis(1);
 const MAX_ACK_DELAY: Duration = Duration::from_millis(25);
 /// The longest time between two packets of a probe.
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// On a slow line with long queues, silence for a few round trips is normal.
+const STALL_ROUND_TRIPS: u32 = 4;
 const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Takes no more data on any stream, and waits for the acknowledgement of the rest. False if the peer was silent for `stall_timeout`.
@@ -37,7 +39,10 @@ pub(crate) async fn flush(connection: &Connection, streams: &Streams, stall_time
     let signals = Signals::of(connection);
     let stalled = async {
         let mut acknowledged = signals.acknowledged();
-        while timeout(stall_timeout, acknowledged.changed()).await.is_ok() {}
+        while timeout(stall_timeout + STALL_ROUND_TRIPS * connection.rtt(), acknowledged.changed())
+            .await
+            .is_ok()
+        {}
     };
     tokio::select! {
         biased;

@@ -29,6 +29,6 @@ pub(crate) const PEER_REMOVED: &str = "the peer was removed from the cluster";
 pub(crate) const UNHEARD: &str = "the peer no longer recognizes this connection";
 
 /// Lingering has failed because the peer is silent.
-pub const STALLED: &str = "the peer stopped responding before it acknowledged all data";
+pub(crate) const STALLED: &str = "the peer stopped responding before it acknowledged all data";
 /// Lingering has failed because it took too long.
 pub const LINGER_EXPIRED: &str = "the linger timeout expired before the peer acknowledged all data";

@@ -3,7 +3,9 @@
 use quinn::{ConnectionError, VarInt};
 
 use super::Connection;
+use crate::api::supervisor::PROGRESS_TIMEOUT;
 use crate::quic::close_reason::{CloseReason, is_local};
+use crate::quic::linger;
 
 impl Connection {
     /// Closes the connection immediately.
@@ -142,6 +144,18 @@ impl Connection {
     /// ```
     pub async fn closed(&self) -> ConnectionError {
         without_local_cause(self.state.quic.closed().await)
+    }
+
+    /// Includes data that a language binding has buffered in the reports of undelivered data.
+    #[doc(hidden)]
+    pub fn count_buffered(&self, len: usize) {
+        self.state.delivery.on_buffer(len);
+    }
+
+    /// Waits until the peer has acknowledged no data for so long that lingering would stop.
+    #[doc(hidden)]
+    pub async fn no_progress(&self) {
+        linger::no_progress(&self.state.delivery, PROGRESS_TIMEOUT).await;
     }
 }
 

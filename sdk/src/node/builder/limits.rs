@@ -126,7 +126,8 @@ impl Builder {
     /// A connection *lingers* in this way when its last handle is dropped, when you call
     /// [`Connection::close_gracefully`], and when the node or its Tokio runtime shuts down. It
     /// closes as soon as the peer has acknowledged all data. During a graceful close or a node
-    /// shutdown, it also gives up if the peer does not respond for 10 seconds.
+    /// shutdown, it also gives up if the peer does not respond for 10 seconds, unless a
+    /// [`Stream`](crate::Stream) still has unacknowledged data.
     /// [`Node::undelivered`] lists the connections that closed with unacknowledged data.
     ///
     /// By default, a connection lingers for as long as it makes progress, and gives up when no data

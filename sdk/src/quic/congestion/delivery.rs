@@ -15,6 +15,8 @@ const MIN_DATA_PACKET_LEN: u64 = 256;
 pub(crate) struct Delivery {
     /// The bytes written to a `Stream`. Writes to quinn's own stream types cannot be observed.
     written: AtomicU64,
+    /// The bytes that a language binding has buffered in total, including those written since.
+    buffered: AtomicU64,
     /// The value of `written` when the last packet was sent, or zero if a packet was lost since.
     written_at_send: AtomicU64,
     acknowledged: AtomicU64,
@@ -26,13 +28,22 @@ impl Delivery {
         self.written.fetch_add(len as u64, Relaxed);
     }
 
+    pub(crate) fn on_buffer(&self, len: usize) {
+        self.buffered.fetch_add(len as u64, Relaxed);
+    }
+
+    /// Returns the number of bytes that the application has submitted.
+    pub(crate) fn submitted(&self) -> u64 {
+        self.written().max(self.buffered.load(Relaxed))
+    }
+
     pub(crate) fn written(&self) -> u64 {
         self.written.load(Relaxed)
     }
 
-    /// Returns the approximate number of written bytes that the peer has not acknowledged.
+    /// Returns the approximate number of submitted bytes that the peer has not acknowledged.
     pub(crate) fn unacknowledged(&self) -> u64 {
-        self.written().saturating_sub(self.acknowledged.load(Relaxed))
+        self.submitted().saturating_sub(self.acknowledged.load(Relaxed))
     }
 
     /// Returns a number that increases for as long as data is getting through.
