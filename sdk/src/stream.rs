@@ -234,7 +234,8 @@ impl Node {
     /// # Errors
     ///
     /// Returns the same errors as [`Node::dial`], except that it waits if the peer is offline or this
-    /// node is disconnected from the server.
+    /// node is disconnected from the server. If the peer is online but does not respond, the call keeps
+    /// trying for about a minute.
     ///
     /// # Examples
     ///

@@ -34,6 +34,10 @@ use crate::trace::Span;
 /// handshake may just mean that the peer is about to go offline.
 const MAX_HANDSHAKE_RETRIES: u32 = 30;
 const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How long `dial_when_present` retries a peer that is listed as online but does not respond. The
+/// server needs almost this long to notice that a node has lost power.
+const SILENT_PEER_TIMEOUT: Duration = Duration::from_secs(60);
+const SILENT_PEER_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a connection attempt waits before its handshake starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,6 +120,7 @@ impl Dialer {
         span: &Span,
     ) -> Result<Connection, ConnectError> {
         let mut retries = 0;
+        let mut silent_since = None;
         loop {
             let mut has_left = false;
             let watching = async {
@@ -132,7 +137,14 @@ impl Dialer {
             };
             match outcome {
                 // The failure belongs to the peer's previous session, so wait for it to rejoin.
-                Err(ConnectError::Refused(_) | ConnectError::Handshake(_)) if has_left => {}
+                Err(ConnectError::Refused(_) | ConnectError::Handshake(_)) if has_left => silent_since = None,
+                Err(error)
+                    if protocol.starts_with(STREAM_PREFIX)
+                        && is_silence(&error)
+                        && silent_since.get_or_insert_with(Instant::now).elapsed() < SILENT_PEER_TIMEOUT =>
+                {
+                    sleep(SILENT_PEER_RETRY_INTERVAL).await;
+                }
                 Err(ConnectError::Handshake(error))
                     if retries < MAX_HANDSHAKE_RETRIES && may_be_starting_or_leaving(&error, protocol) =>
                 {
@@ -278,6 +290,14 @@ impl Dialer {
             Supervisor { state: Arc::clone(&state), path: in_use, direction, endpoint: self.quic.clone() };
         self.background.spawn("connection", supervisor.run(lost));
         Ok(Connection::new(self.id, state, path, rate_limited, Arc::clone(self.quic.paths())))
+    }
+}
+
+/// Returns `true` if an attempt failed because the peer did not respond.
+fn is_silence(error: &ConnectError) -> bool {
+    match error {
+        ConnectError::Refused(refusal) => refusal.code == Code::NoPath,
+        error => matches!(error, ConnectError::Handshake(QuicError::TimedOut)),
     }
 }
 

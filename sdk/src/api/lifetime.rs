@@ -219,6 +219,13 @@ impl State {
         self.protocol.starts_with(STREAM_PREFIX)
     }
 
+    /// Returns `true` if the peer closed a `Stream` cleanly after reading all data that was written.
+    pub(crate) fn has_peer_read_all(&self, end: &ConnectionError) -> bool {
+        let ConnectionError::ApplicationClosed(close) = end else { return false };
+        (close.reason.is_empty() || is_node_end(end))
+            && close.error_code.into_inner() == self.delivery.submitted()
+    }
+
     pub(super) fn local_close_reason(&self) -> Option<&str> {
         self.quic.close_reason().filter(is_local)?;
         self.close_reason.get().map(String::as_str).or(self.node.end_reason())

@@ -126,6 +126,7 @@ impl Supervisor {
         let cut_off = match end {
             _ if is_turned_away(&error) => Some(Vec::new()),
             End::Flushed(_) => None,
+            _ if state.is_dialed() && state.has_peer_read_all(&error) => None,
             End::Closed | End::Lost(_) => state.streams.cut_off(),
         };
         if let Some(streams) = cut_off {

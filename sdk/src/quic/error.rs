@@ -45,10 +45,13 @@ pub enum ConnectError {
          a peer that calls `listen`, while `connect` needs one that calls `accept`"
     )]
     ProtocolNotAccepted,
-    /// The peer rejected the connection, because it has no current introduction to this node.
+    /// The peer rejected the connection, because it is shutting down or has no current introduction to
+    /// this node.
     ///
     /// Connecting again requests a new introduction.
-    #[error("the peer was not expecting a connection from this node and rejected it; try connecting again")]
+    #[error(
+        "the peer is shutting down, or was not expecting a connection from this node; try connecting again"
+    )]
     Refused,
     /// A path to the peer exists, but the handshake did not complete in time.
     #[error("the handshake with the peer timed out after {} s", HANDSHAKE_TIMEOUT.as_secs())]

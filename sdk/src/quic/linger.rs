@@ -29,6 +29,8 @@ const SECOND_PACKET_DELAY: Duration = Duration::from_millis(1);
 const MAX_ACK_DELAY: Duration = Duration::from_millis(25);
 /// The longest time between two packets of a probe.
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// A shorter silence may be congestion, which sending beyond the window would make worse.
+const OUTAGE_THRESHOLD: Duration = Duration::from_secs(3);
 /// On a slow line with long queues, silence for a few round trips is normal.
 const STALL_ROUND_TRIPS: u32 = 4;
 const PROGRESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -94,7 +96,8 @@ async fn probe_until_quiet(connection: &Connection, signals: &Signals) {
 
 /// Waits until the peer has acknowledged a packet that is sent from now on.
 async fn probe(connection: &Connection, signals: &Signals) {
-    let since = Some(Instant::now().into_std());
+    let start = Instant::now();
+    let since = Some(start.into_std());
     let mut acknowledged = signals.acknowledged();
     let sending = async {
         nudge(connection);
@@ -103,9 +106,9 @@ async fn probe(connection: &Connection, signals: &Signals) {
         loop {
             nudge(connection);
             sleep(interval).await;
-            if interval >= MAX_PROBE_INTERVAL {
+            if start.elapsed() >= OUTAGE_THRESHOLD {
                 // After an outage the window is full of lost packets, and QUIC's own probes have become rare.
-                signals.reopen();
+                signals.allow_probe();
             }
             interval = interval.max(MAX_PROBE_INTERVAL.min(interval * 2));
         }

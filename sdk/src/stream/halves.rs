@@ -178,11 +178,8 @@ impl Shared {
         bytes.into_inner() == self.connection.state().delivery.written()
     }
 
-    /// Returns `true` if the peer closed the connection cleanly after reading all data that was
-    /// written.
     fn is_regular(&self, end: &ConnectionError) -> bool {
-        let ConnectionError::ApplicationClosed(close) = end else { return false };
-        (close.reason.is_empty() || is_node_end(end)) && self.is_all_written(close.error_code)
+        self.connection.state().has_peer_read_all(end)
     }
 
     fn ended(&self, end: &ConnectionError) -> io::Error {
@@ -190,6 +187,7 @@ impl Shared {
             ConnectionError::ApplicationClosed(close) if close.reason.is_empty() => return closed_by_peer(),
             ConnectionError::ApplicationClosed(_) => io::ErrorKind::ConnectionReset,
             end if is_local(end) => io::ErrorKind::ConnectionAborted,
+            ConnectionError::ConnectionClosed(_) => io::ErrorKind::ConnectionAborted,
             _ => return end.clone().into(),
         };
 

@@ -36,6 +36,26 @@ async fn each_half_works_after_the_other_is_dropped() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_the_peer_has_read_is_not_reported_as_undelivered() {
+    with_server(async |server| {
+        let listener = start(server, "bob").await.listen("web").unwrap();
+        let alice = start(server, "alice").await;
+        let mut near = alice.dial("bob", "web").await.unwrap();
+        near.write_all(b"GET").await.unwrap();
+
+        // Without a request to stop, alice only learns from the close how much was read.
+        let (mut far, _) = listener.accept().await.unwrap();
+        far.read_exact(&mut [0; 3]).await.unwrap();
+        far.connection().close_gracefully().await;
+
+        near.connection().closed().await;
+        alice.leave().await;
+        assert_eq!(alice.undelivered(), []);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_window_that_was_filled_exactly_grows_for_a_later_write() {
     with_server(async |server| {
         let (_alice, _bob, to_bob, _to_alice) = pair(server).await;
