@@ -358,8 +358,8 @@ impl Driver {
 
         let Parts { connections, quic, .. } = &self.parts;
         if connections.aborting.is_cancelled() {
+            // Closing the endpoint would overwrite the reason in the errors of the streams.
             connections.closed().await;
-            quic.abort_all(connections.end_reason().unwrap_or_default());
         }
         quic.drained().await;
 

@@ -392,11 +392,6 @@ impl Quic {
         self.protocols.stop();
     }
 
-    /// Closes all connections as lost, without waiting.
-    pub(crate) fn abort_all(&self, reason: &str) {
-        self.endpoint.close(CLOSE_LOST, reason.as_bytes());
-    }
-
     /// Ends all connections, and waits until their peers have been told.
     pub(crate) async fn close(&self, reason: &str) {
         self.endpoint.close(CLOSE_DONE, reason.as_bytes());
@@ -482,6 +477,10 @@ impl PathProfile {
 /// The shorter idle timeout of both sides counts (RFC 9000, section 10.1).
 fn transport_config(idle_timeout: Duration, max_streams: u32, path: PathProfile) -> TransportConfig {
     let stream_window = if path.is_short { SHORT_PATH_STREAM_WINDOW } else { LONG_PATH_STREAM_WINDOW };
+    // quinn returns the credit for closed streams in batches of an eighth of the limit. Without this
+    // margin, a peer could be blocked forever with fewer than `max_streams` open.
+    let max_streams = max_streams + max_streams / 7;
+
     let mut config = TransportConfig::default();
     let idle_ms = u32::try_from(idle_timeout.as_millis()).unwrap_or(u32::MAX);
     config

@@ -44,7 +44,7 @@ impl BlockedOpens {
         tracing::warn!(
             peer,
             protocol,
-            "cannot open another stream until one closes, because the peer's limit is reached; close \
+            "cannot open another stream, because the peer's limit is reached; close \
              unused streams, or raise `max_streams` on the peer"
         );
         pending().await

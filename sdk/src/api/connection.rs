@@ -369,7 +369,7 @@ impl Connection {
     ///
     /// The peer is not notified until you send data on the stream, so write to the [`SendStream`]
     /// before you wait for a response. If the peer's [stream limit](crate::Builder::max_streams) is
-    /// reached, the call waits until another stream closes.
+    /// reached, the call waits for other streams to close.
     ///
     /// # Errors
     ///
@@ -400,7 +400,7 @@ impl Connection {
     /// Opens a unidirectional stream for sending data to the peer.
     ///
     /// The peer is not notified until you send data on the stream. If the peer's [stream
-    /// limit](crate::Builder::max_streams) is reached, the call waits until another stream closes.
+    /// limit](crate::Builder::max_streams) is reached, the call waits for other streams to close.
     ///
     /// # Errors
     ///

@@ -123,10 +123,11 @@ impl Supervisor {
             matches!(error, ConnectionError::LocallyClosed | ConnectionError::ApplicationClosed(_));
         self.path.set_reusable(is_regular && !is_node_end(&error) && !matches!(end, End::Lost(_)));
 
+        let is_idle = !state.is_lingering() && state.delivery.unacknowledged() == 0;
         let cut_off = match end {
             _ if is_turned_away(&error) => Some(Vec::new()),
             End::Flushed(_) => None,
-            _ if state.is_dialed() && state.has_peer_read_all(&error) => None,
+            _ if state.is_dialed() && (is_idle || state.has_peer_read_all(&error)) => None,
             End::Closed | End::Lost(_) => state.streams.cut_off(),
         };
         if let Some(streams) = cut_off {

@@ -111,6 +111,10 @@ async fn the_path_is_lost() {
         alice.expect(&CloseReason::PathLost).await;
         assert_eq!(alice.connection.closed().await, ConnectionError::LocallyClosed);
         assert_eq!(alice.connection.local_close_reason(), Some("all paths to the peer were lost"));
+
+        alice.node.leave().await;
+        let reported: Vec<_> = alice.node.undelivered().into_iter().map(|report| report.protocol).collect();
+        assert_eq!(reported, ["meetpoint/1"], "nothing was written to the dialed stream");
     })
     .await;
 }

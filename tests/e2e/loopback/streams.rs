@@ -14,6 +14,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::lifetimes::{INITIAL_WINDOW, with_server};
 use super::sdk::{builder, pair, serve, start};
+use crate::common::nodes::echo;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_half_works_after_the_other_is_dropped() {
@@ -78,9 +79,21 @@ async fn each_node_sets_the_stream_limit_of_its_peers() {
         let bob = builder(server, "bob").max_streams(300).start().await.unwrap();
         let (to_bob, to_alice) = tokio::join!(alice.connect("bob"), bob.accept());
 
-        for (connection, limit) in [(&to_bob.unwrap(), 300), (&to_alice.unwrap(), 2)] {
-            let _streams = try_join_all((0..limit).map(|_| connection.open_bi())).await.unwrap();
-            assert!(connection.open_bi().now_or_never().is_none());
+        let to_bob = to_bob.unwrap();
+        let to_alice = to_alice.unwrap();
+
+        let _all = try_join_all((0..2).map(|_| to_alice.open_bi())).await.unwrap();
+        assert!(to_alice.open_bi().now_or_never().is_none());
+
+        // The last free stream can be used again and again.
+        let mut held = Vec::new();
+        for _ in 1..300 {
+            let (mut send, recv) = to_bob.open_bi().await.unwrap();
+            send.write_all(b"held").await.unwrap();
+            held.push((send, recv, to_alice.accept_bi().await.unwrap()));
+        }
+        for _ in 0..100 {
+            echo(&to_bob, &to_alice, b"request").await;
         }
     })
     .await;

@@ -159,9 +159,10 @@ impl Builder {
 
     /// Sets how many streams a peer may have open on each connection to this node.
     ///
-    /// The limit applies separately to bidirectional and unidirectional streams. A peer that reaches
-    /// it waits until a stream closes, and logs a warning if none does within two seconds. Streams
-    /// from [`Node::dial`] are not limited, because each of them has its own connection.
+    /// The limit applies separately to bidirectional and unidirectional streams. A peer can always
+    /// open this many, and at times up to a seventh more. Beyond that, it waits for streams to close,
+    /// and logs a warning after two seconds. Streams from [`Node::dial`] are not limited, because each
+    /// of them has its own connection.
     ///
     /// Defaults to 256. The value is clamped to the range from 1 to 65,536. A higher limit makes
     /// every connection use more memory.

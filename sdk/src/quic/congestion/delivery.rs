@@ -19,6 +19,8 @@ pub(crate) struct Delivery {
     buffered: AtomicU64,
     /// The value of `written` when the last packet was sent, or zero if a packet was lost since.
     written_at_send: AtomicU64,
+    /// The bytes that have certainly been acknowledged, and the estimate.
+    confirmed: AtomicU64,
     acknowledged: AtomicU64,
     acknowledged_data_packets: AtomicU64,
 }
@@ -41,9 +43,12 @@ impl Delivery {
         self.written.load(Relaxed)
     }
 
-    /// Returns the approximate number of submitted bytes that the peer has not acknowledged.
+    /// Returns the approximate number of submitted bytes that the peer has not acknowledged. Zero
+    /// means that there are certainly none.
     pub(crate) fn unacknowledged(&self) -> u64 {
-        self.submitted().saturating_sub(self.acknowledged.load(Relaxed))
+        let submitted = self.submitted();
+        let is_uncertain = self.confirmed.load(Relaxed) < submitted;
+        submitted.saturating_sub(self.acknowledged.load(Relaxed)).max(is_uncertain.into())
     }
 
     /// Returns a number that increases for as long as data is getting through.
@@ -69,7 +74,9 @@ impl Delivery {
 
     /// Called when no packet is in flight, and the last attempt to send found no more data.
     pub(super) fn on_idle(&self) {
-        self.acknowledged.fetch_max(self.written_at_send.load(Relaxed), Relaxed);
+        let sent = self.written_at_send.load(Relaxed);
+        self.confirmed.fetch_max(sent, Relaxed);
+        self.acknowledged.fetch_max(sent, Relaxed);
     }
 }
 

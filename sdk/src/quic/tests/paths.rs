@@ -72,6 +72,7 @@ async fn a_new_path_is_used_at_once() {
     introduce(&a, &b);
     let (connection, accepted) = connect(&a, &mut b).await;
     let _watch = a.quic.watch(b.id, &connection);
+    echo_between(&connection, &accepted, b"an idle connection sends no probes", |_| ()).await;
     let (of_b, of_a) = forwarder(a.addr(), b.addr()).await;
     b.path(a.id, of_a);
     a.path(b.id, of_b);
@@ -200,17 +201,6 @@ async fn silent_connection_ends_after_the_peers_goodbye() {
     assert_eq!(timeout(TEST_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::LocallyClosed);
     sleep(Duration::from_millis(500)).await;
     assert_eq!(ac.close_reason(), None);
-}
-
-#[tokio::test]
-async fn a_node_that_has_to_leave_says_why() {
-    let a = Node::new(1);
-    let mut b = Node::new(2);
-    introduce(&a, &b);
-    let (_ab, ba) = connect(&a, &mut b).await;
-    a.quic.abort_all("its key is in use");
-    let why = timeout(TEST_TIMEOUT, ba.closed()).await.unwrap().to_string();
-    assert!(why.contains("its key is in use"), "{why}");
 }
 
 /// The peer was killed, so it could not close its connections, and has come back with the same key and another socket.

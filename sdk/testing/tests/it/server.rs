@@ -73,6 +73,7 @@ async fn a_disconnected_node_goes_offline_and_returns_with_its_streams() {
         wait_for(&mut at_alice, |event| matches!(event, Event::Joined { again: true, .. })).await;
         wait_for(&mut at_bob, |event| matches!(event, Event::PeerJoined(_))).await;
         transfer(&mut streams).await;
+        tokio::join!(alice.leave(), bob.leave());
     }
 }
 
