@@ -70,8 +70,8 @@
 //! | Identifying peers | [`PeerIdentity`], [`NodeId`] |
 //! | Handling errors | [`StartError`], [`ConnectError`], [`CloseReason`] |
 //!
-//! The other types are grouped into [modules](#modules). Except for [`sources`] and the add-ons, you
-//! can also import them from the crate root, as in `meetpoint::Event`.
+//! The other types are grouped into [modules](#modules). Except for [`sources`] and the add-ons,
+//! you can also import them from the crate root, as in `meetpoint::Event`.
 //!
 //! # Nodes
 //!
@@ -195,7 +195,8 @@ pub use node::transient::is_transient;
 pub use quic::close_reason::CloseReason;
 pub use stream::{Listener, PeerIdentity, Stream};
 
-// The items of these modules can also be imported from the crate root, but are documented only once.
+// The items of these modules can also be imported from the crate root, but are documented only
+// once.
 #[doc(hidden)]
 pub use {config::*, connections::*, coordination::*, diagnostics::*, errors::*, events::*, streams::*};
 

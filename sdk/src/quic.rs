@@ -477,8 +477,8 @@ impl PathProfile {
 /// The shorter idle timeout of both sides counts (RFC 9000, section 10.1).
 fn transport_config(idle_timeout: Duration, max_streams: u32, path: PathProfile) -> TransportConfig {
     let stream_window = if path.is_short { SHORT_PATH_STREAM_WINDOW } else { LONG_PATH_STREAM_WINDOW };
-    // quinn returns the credit for closed streams in batches of an eighth of the limit. Without this
-    // margin, a peer could be blocked forever with fewer than `max_streams` open.
+    // quinn returns the credit for closed streams in batches of an eighth of the limit. Without
+    // this margin, a peer could be blocked forever with fewer than `max_streams` open.
     let max_streams = max_streams + max_streams / 7;
 
     let mut config = TransportConfig::default();

@@ -115,8 +115,8 @@ impl Listener {
     /// Converts the listener into an asynchronous sequence of incoming streams, which ends when the
     /// node shuts down.
     ///
-    /// With the `tonic` feature, you can pass the result to tonic's `serve_with_incoming`. The items
-    /// are results because such servers expect them, but they are never errors.
+    /// With the `tonic` feature, you can pass the result to tonic's `serve_with_incoming`. The
+    /// items are results because such servers expect them, but they are never errors.
     pub fn into_incoming(self) -> impl futures_util::Stream<Item = io::Result<Stream>> + Send + Unpin {
         let incoming = unfold(self, |listener| async {
             let (stream, _peer) = listener.accept().await.ok()?;
@@ -175,8 +175,8 @@ impl Node {
     /// This is the equivalent of [`TcpStream::connect`]. You can specify the peer by name or by ID.
     /// It must be online and must have called [`Node::listen`] with the same service name.
     ///
-    /// If you dial the same peer many times concurrently, the calls are queued. They do not time out
-    /// while earlier ones are completing.
+    /// If you dial the same peer many times concurrently, the calls are queued. They do not time
+    /// out while earlier ones are completing.
     ///
     /// # Errors
     ///
@@ -225,7 +225,8 @@ impl Node {
         self.dial_with(peer.into(), service, Wait::AtMost(DIAL_TIMEOUT)).await
     }
 
-    /// Opens a byte stream to a service on a peer, waiting for the peer to come online if necessary.
+    /// Opens a byte stream to a service on a peer, waiting for the peer to come online if
+    /// necessary.
     ///
     /// There is no time limit, so use [`tokio::time::timeout`] if you need one. Once the peer is
     /// online, it has about three seconds to start listening. A peer that takes longer should use
@@ -233,9 +234,9 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// Returns the same errors as [`Node::dial`], except that it waits if the peer is offline or this
-    /// node is disconnected from the server. If the peer is online but does not respond, the call keeps
-    /// trying for about a minute.
+    /// Returns the same errors as [`Node::dial`], except that it waits if the peer is offline or
+    /// this node is disconnected from the server. If the peer is online but does not respond, the
+    /// call keeps trying for about a minute.
     ///
     /// # Examples
     ///

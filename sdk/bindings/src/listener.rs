@@ -16,7 +16,8 @@ use crate::failure::Failure;
 #[derive(Debug)]
 pub struct Listener {
     open: Mutex<Option<Open>>,
-    /// Serializes the callers of `accept`, because a future only wakes the last task that polled it.
+    /// Serializes the callers of `accept`, because a future only wakes the last task that polled
+    /// it.
     turn: tokio::sync::Mutex<()>,
     closed: CancellationToken,
 }

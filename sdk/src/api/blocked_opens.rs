@@ -17,7 +17,8 @@ const WARNING_DELAY: Duration = Duration::from_secs(2);
 /// The supervisor runs the timer, because these calls must also work outside of a Tokio runtime.
 #[derive(Debug, Default)]
 pub(super) struct BlockedOpens {
-    /// Has one receiver for each waiting call, and counts the calls that have succeeded after waiting.
+    /// Has one receiver for each waiting call, and counts the calls that have succeeded after
+    /// waiting.
     calls: watch::Sender<u64>,
     blocked: Notify,
 }

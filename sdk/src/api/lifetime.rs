@@ -219,7 +219,8 @@ impl State {
         self.protocol.starts_with(STREAM_PREFIX)
     }
 
-    /// Returns `true` if the peer closed a `Stream` cleanly after reading all data that was written.
+    /// Returns `true` if the peer closed a `Stream` cleanly after reading all data that was
+    /// written.
     pub(crate) fn has_peer_read_all(&self, end: &ConnectionError) -> bool {
         let ConnectionError::ApplicationClosed(close) = end else { return false };
         (close.reason.is_empty() || is_node_end(end))

@@ -202,7 +202,8 @@ impl Protocol {
 
     /// Returns whether the application may accept a queued connection, and if so, traces that.
     pub(super) fn admit(&self, connection: &Connection) -> bool {
-        // If the permit was revoked while the connection was queued, its data would still be readable.
+        // If the permit was revoked while the connection was queued, its data would still be
+        // readable.
         if connection.state().close_reason.get().is_some_and(|reason| reason == DENIED) {
             return false;
         }

@@ -14,8 +14,8 @@ use crate::quic::close_reason::{CloseReason, causes};
 /// Returns `true` if the operation that failed with `error` may succeed when you try again.
 ///
 /// Use this function for errors that have no `is_transient` method: the I/O errors of
-/// [`Node::dial`](crate::Node::dial), the errors of streams, and boxed or wrapped errors. It returns
-/// `false` for errors that did not originate in this crate.
+/// [`Node::dial`](crate::Node::dial), the errors of streams, and boxed or wrapped errors. It
+/// returns `false` for errors that did not originate in this crate.
 ///
 /// # Examples
 ///

@@ -1,12 +1,12 @@
 //! Closes a connection in such a way that the errors of its streams contain the reason.
 //!
-//! The public API exposes quinn's stream types. After `quinn::Connection::close`, they all fail with
-//! `LocallyClosed`, so an application could not tell a lost path from a revoked permission. The only
-//! custom error that quinn passes on to streams is one that the TLS session returns. An abort
-//! therefore has three steps, which use the wrappers in [`session`]:
+//! The public API exposes quinn's stream types. After `quinn::Connection::close`, they all fail
+//! with `LocallyClosed`, so an application could not tell a lost path from a revoked permission.
+//! The only custom error that quinn passes on to streams is one that the TLS session returns. An
+//! abort therefore has three steps, which use the wrappers in [`session`]:
 //!
-//! 1. The node hands quinn a *trigger*: a packet with a `CRYPTO` frame, protected as if the peer had
-//!    sent it. The trigger never leaves the process.
+//! 1. The node hands quinn a *trigger*: a packet with a `CRYPTO` frame, protected as if the peer
+//!    had sent it. The trigger never leaves the process.
 //! 2. quinn passes the frame to the session, which fails with the reason.
 //! 3. quinn's closing packet would acknowledge the trigger. Before it is encrypted, its content is
 //!    replaced with the frame that `close` would have sent, so the peer sees no difference.

@@ -14,8 +14,8 @@ use super::phrases::{
 
 /// The reason a connection or a [`Stream`] closed.
 ///
-/// Use [`CloseReason::of`] to get the reason from the error of a read or write. It is also available
-/// from [`Stream::close_reason`] and [`Connection::reason`].
+/// Use [`CloseReason::of`] to get the reason from the error of a read or write. It is also
+/// available from [`Stream::close_reason`] and [`Connection::reason`].
 ///
 /// If the peer closed the connection, the reason is the peer's own statement. Do not base security
 /// decisions on it.
@@ -75,7 +75,8 @@ pub enum CloseReason {
     /// The peer's application does not accept this kind of connection.
     #[error("the peer's application did not accept the connection; if it uses `listen`, call `dial`")]
     NotAccepted,
-    /// There was no path to the peer for the [path loss timeout](crate::Builder::path_loss_timeout).
+    /// There was no path to the peer for the [path loss
+    /// timeout](crate::Builder::path_loss_timeout).
     #[error("all paths to the peer were lost")]
     PathLost,
     /// One side stopped responding, or [lingering](crate::Builder::linger) timed out.
@@ -99,7 +100,8 @@ impl CloseReason {
     /// library has wrapped.
     ///
     /// [`ConnectionError::LocallyClosed`] yields [`CloseReason::Closed`]. The streams of a
-    /// `Connection` also return that error after your own call to [`Node::leave`](crate::Node::leave).
+    /// `Connection` also return that error after your own call to
+    /// [`Node::leave`](crate::Node::leave).
     #[must_use]
     pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
         causes(error).find_map(|cause| {
@@ -111,8 +113,8 @@ impl CloseReason {
 
     /// Returns `true` if the connection was interrupted, so that connecting again may succeed.
     ///
-    /// Returns `false` if an application or the operator closed it deliberately, or if this node has
-    /// shut down.
+    /// Returns `false` if an application or the operator closed it deliberately, or if this node
+    /// has shut down.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         matches!(
@@ -215,7 +217,8 @@ impl CloseReason {
     }
 }
 
-/// The payload of an I/O error from a closed `Stream`. Its text can be more specific than the reason.
+/// The payload of an I/O error from a closed `Stream`. Its text can be more specific than the
+/// reason.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 pub(crate) struct StreamClosed {

@@ -45,8 +45,8 @@ pub enum ConnectError {
          a peer that calls `listen`, while `connect` needs one that calls `accept`"
     )]
     ProtocolNotAccepted,
-    /// The peer rejected the connection, because it is shutting down or has no current introduction to
-    /// this node.
+    /// The peer rejected the connection, because it is shutting down or has no current introduction
+    /// to this node.
     ///
     /// Connecting again requests a new introduction.
     #[error(

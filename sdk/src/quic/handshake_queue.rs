@@ -1,7 +1,8 @@
 //! Limits the concurrent handshakes with one peer.
 //!
-//! Without a limit, the handshakes in a large burst would overload a slow line or a busy machine until
-//! many of them time out. The limit grows while handshakes are fast, and shrinks while they are slow.
+//! Without a limit, the handshakes in a large burst would overload a slow line or a busy machine
+//! until many of them time out. The limit grows while handshakes are fast, and shrinks while they
+//! are slow.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};

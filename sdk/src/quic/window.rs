@@ -105,9 +105,9 @@ pub(super) fn tune(
 
 /// Wakes the task of an idle connection a few times, if it has sent more than `stream_frames`.
 ///
-/// When a write is blocked, quinn queues a `DATA_BLOCKED` frame, but does not wake the task that sends
-/// it. If an earlier write had filled the window exactly, the peer would not grow its window until
-/// the next keepalive.
+/// When a write is blocked, quinn queues a `DATA_BLOCKED` frame, but does not wake the task that
+/// sends it. If an earlier write had filled the window exactly, the peer would not grow its window
+/// until the next keepalive.
 async fn report_blocked_writes(
     connection: &Connection,
     reservation: &Mutex<Reservation>,

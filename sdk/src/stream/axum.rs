@@ -11,8 +11,8 @@ use super::{Listener, PeerIdentity, Stream};
 /// Lets you pass a [`Listener`] to `axum::serve`. Requires the `axum` feature.
 ///
 /// Stop the server before you call [`Node::leave`], so that requests in flight can finish.
-/// `axum::serve` cannot detect that a listener has closed, so also stop it on [`Node::ended`], which
-/// completes if the node is removed from the cluster.
+/// `axum::serve` cannot detect that a listener has closed, so also stop it on [`Node::ended`],
+/// which completes if the node is removed from the cluster.
 ///
 /// # Examples
 ///

@@ -4,7 +4,8 @@ use tonic::transport::server::Connected;
 
 use super::{PeerIdentity, Stream};
 
-/// Lets a tonic server accept streams from [`Listener::into_incoming`]. Requires the `tonic` feature.
+/// Lets a tonic server accept streams from [`Listener::into_incoming`]. Requires the `tonic`
+/// feature.
 ///
 /// A handler can identify its caller with `request.extensions().get::<PeerIdentity>()`.
 ///

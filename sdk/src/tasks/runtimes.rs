@@ -48,7 +48,8 @@ pub(crate) struct Runtimes {
 }
 
 impl Runtimes {
-    /// Returns the runtimes for the caller's runtime, and starts the background thread if necessary.
+    /// Returns the runtimes for the caller's runtime, and starts the background thread if
+    /// necessary.
     ///
     /// The thread inherits the caller's signal mask and network namespace.
     pub(crate) fn current() -> io::Result<Arc<Self>> {

@@ -1,5 +1,5 @@
-//! Plays random orders of open, write, finish, cancel, drop, leave and runtime shutdown on both sides
-//! of lossy and slow paths.
+//! Plays random orders of open, write, finish, cancel, drop, leave and runtime shutdown on both
+//! sides of lossy and slow paths.
 //!
 //! Each side writes by its own connection, and reads the other's. A finished stream has to arrive whole. Only if the sender has called
 //! `close`, or the receiver has ended early, it is enough that the sender learns of the loss. `MEETPOINT_SEED` sets the first seed.

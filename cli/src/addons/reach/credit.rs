@@ -26,8 +26,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::stream::{Framing, Receiving, Sending, Stream};
 
-/// At the stream limit, initial windows and growth add up to about 85 MiB. This is less than the SDK
-/// allows for one peer, unless other peers have used up its budget.
+/// At the stream limit, initial windows and growth add up to about 85 MiB. This is less than the
+/// SDK allows for one peer, unless other peers have used up its budget.
 const INITIAL_WINDOW: u64 = 128 << 10;
 const MAX_TOTAL_GROWTH: u64 = 48 << 20;
 /// The largest window that QUIC gives a stream.

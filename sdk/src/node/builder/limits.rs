@@ -131,7 +131,8 @@ impl Builder {
     /// [`Node::undelivered`] lists the connections that closed with unacknowledged data.
     ///
     /// By default, a connection lingers for as long as it makes progress, and gives up when no data
-    /// has been acknowledged for 60 seconds. The limit replaces that rule, and is capped at one day.
+    /// has been acknowledged for 60 seconds. The limit replaces that rule, and is capped at one
+    /// day.
     ///
     /// # Examples
     ///
@@ -160,9 +161,9 @@ impl Builder {
     /// Sets how many streams a peer may have open on each connection to this node.
     ///
     /// The limit applies separately to bidirectional and unidirectional streams. A peer can always
-    /// open this many, and at times up to a seventh more. Beyond that, it waits for streams to close,
-    /// and logs a warning after two seconds. Streams from [`Node::dial`] are not limited, because each
-    /// of them has its own connection.
+    /// open this many, and at times up to a seventh more. Beyond that, it waits for streams to
+    /// close, and logs a warning after two seconds. Streams from [`Node::dial`] are not limited,
+    /// because each of them has its own connection.
     ///
     /// Defaults to 256. The value is clamped to the range from 1 to 65,536. A higher limit makes
     /// every connection use more memory.

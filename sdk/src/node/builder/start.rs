@@ -295,7 +295,8 @@ impl Builder {
     }
 }
 
-/// Starts the background thread from a task, so that it inherits the settings of the runtime's threads.
+/// Starts the background thread from a task, so that it inherits the settings of the runtime's
+/// threads.
 async fn start_background_thread() -> Result<Arc<Runtimes>, StartError> {
     let started = tokio::spawn(async { Runtimes::current() }).await.unwrap_or_else(|error| Err(error.into()));
     started.map_err(|error| StartError::Io(format!("failed to start the background thread: {error}")))
