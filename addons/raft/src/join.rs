@@ -53,7 +53,11 @@ struct ResolvedList {
 impl Consensus {
     /// Founds the service, or joins it. Does nothing if this server belongs to one.
     pub async fn join(&self) {
-        while !self.raft.is_initialized().await.unwrap_or(false) {
+        if self.raft.is_initialized().await.unwrap_or(false) {
+            return;
+        }
+
+        loop {
             match self.try_list().await {
                 NextStep::Found => {
                     let first = BTreeMap::from([(self.id, self.address())]);
@@ -70,7 +74,13 @@ impl Consensus {
                 NextStep::Follow => return,
                 NextStep::Wait => {}
             }
+
+            // A request can fail after the leader has added this server as a learner.
+            // `correct_entry` then makes it a voter.
             sleep(RETRY_INTERVAL * 4).await;
+            if self.raft.is_initialized().await.unwrap_or(false) {
+                return info!("joined the replicated servers");
+            }
         }
     }
 
