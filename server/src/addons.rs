@@ -28,6 +28,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
+use meetpoint_acme::{CertificateSettings, Certificates};
 use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::id::TokenId;
 use meetpoint_proto::seed::Host;
@@ -88,11 +89,31 @@ impl Sockets {
         }
     }
 
+    /// Returns the certificate settings for published names, if publishing is enabled.
+    pub(crate) fn certificate_settings(&self, config: &ServeConfig) -> Option<CertificateSettings> {
+        cfg_select! {
+            feature = "publish" => self.publish.certificate_settings(config),
+            _ => None,
+        }
+    }
+
+    /// Returns true if this server terminates TLS for published names.
+    pub(crate) fn terminates_tls(&self) -> bool {
+        cfg_select! {
+            feature = "publish" => self.publish.terminates_tls(),
+            _ => false,
+        }
+    }
+
     /// Opens the add-ons that own the sockets.
-    pub(crate) async fn listen(self, context: &Context<'_>) -> io::Result<Listening> {
+    pub(crate) async fn listen(
+        self,
+        context: &Context<'_>,
+        certificates: Option<&Arc<Certificates>>,
+    ) -> io::Result<Listening> {
         Ok(Listening {
             #[cfg(feature = "publish")]
-            publish: self.publish.publish(context).await?,
+            publish: self.publish.publish(context, certificates).await?,
         })
     }
 }
@@ -261,7 +282,9 @@ pub(crate) fn move_from_backup(copy: &Path, data: &Path) -> io::Result<()> {
 fn certificate_sources(app: &App) -> Vec<CertificateSource> {
     let identity = Arc::clone(&app.keys.identity);
     vec![
-        Box::new(move |now| OverdueCertificate::of(&identity, now).into_iter().collect()),
+        Box::new(move |now| {
+            OverdueCertificate::of(&identity, now).into_iter().chain(identity.automatic().overdue()).collect()
+        }),
         #[cfg(feature = "publish")]
         publish::certificate_source(app),
     ]

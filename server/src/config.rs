@@ -6,6 +6,7 @@
 //! [`crate::net::listen`], [`crate::relay`] and [`crate::seeds`], but still before anything is
 //! written to disk.
 
+mod acme;
 mod api_tokens;
 pub(crate) mod args;
 pub(crate) mod data_dir;
@@ -17,10 +18,12 @@ mod limits;
 mod public_addr;
 pub(crate) mod quotas;
 mod raft_secret;
+mod relay;
 pub(crate) mod secrets;
 mod seed;
 mod settings;
 mod streams;
+mod web_port;
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::num::{NonZeroU8, NonZeroU16, NonZeroU32};
@@ -28,15 +31,15 @@ use std::num::{NonZeroU8, NonZeroU16, NonZeroU32};
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::{AddressClass, ClusterNetwork, SeedAddr, addr};
-use meetpoint_turn::MAX_PEER_BLOCKS;
 
 use crate::util::uplink::public_ip;
+pub use acme::AcmeArgs;
+pub(crate) use acme::{MAX_ACME_NAMES, public_name};
 pub(crate) use api_tokens::read_api_token;
 pub use api_tokens::{MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN};
 use api_tokens::{admin_token, token_file};
 pub use args::{
-    AccessArgs, ClusterArgs, ForeignCluster, ListenArgs, PortRange, RaftArgs, RelayAddr, RelayArgs, Secret,
-    ServeArgs, TlsArgs,
+    AccessArgs, ClusterArgs, ForeignCluster, ListenArgs, PortRange, RaftArgs, Secret, ServeArgs, TlsArgs,
 };
 pub use error::ConfigError;
 pub(crate) use error::STUN_ALT_PORT;
@@ -45,12 +48,17 @@ pub use limits::{AccessLimits, LimitArgs};
 pub use public_addr::PublicAddr;
 pub use quotas::QuotaArgs;
 pub use raft_secret::RaftSecret;
+pub use relay::auth::{RelayAuth, RelayAuthArgs};
+use relay::relay_settings;
+pub use relay::{RelayAddr, RelayArgs, RelaySettings};
 pub use seed::SeedArgs;
 pub(crate) use settings::ListensByDefault;
 pub use settings::{
-    GivenToken, ProgramSources, RaftSettings, RegisterWith, RelaySettings, SeedTiming, ServeConfig, TlsFiles,
+    GivenToken, ProgramSources, RaftSettings, RegisterWith, SeedTiming, ServeConfig, TlsFiles,
 };
 pub use streams::{StreamAddr, StreamAddrs};
+pub(crate) use web_port::HTTPS_PORT;
+pub use web_port::TurnsPort;
 
 /// The shortest secret of several servers. A shorter one can be guessed.
 const MIN_SECRET_CHARS: usize = 16;
@@ -72,7 +80,13 @@ impl ServeArgs {
     ///
     /// # Errors
     /// [`ConfigError`] names the flag, the value and what is allowed.
-    pub fn validate(mut self) -> Result<ServeConfig, ConfigError> {
+    pub fn validate(self) -> Result<ServeConfig, ConfigError> {
+        let config = self.into_config()?;
+        config.check_acme()?;
+        Ok(config)
+    }
+
+    fn into_config(mut self) -> Result<ServeConfig, ConfigError> {
         let public_host = self.expand_public(public_ip)?;
         let default_http = SocketAddr::new(DEFAULT_HTTP.ip(), self.default_http_port());
         let ListenArgs { http, metrics, stun, stun_alt_port, stun_threads, stun_tcp, stun_tls, external_ip } =
@@ -83,7 +97,7 @@ impl ServeArgs {
         check_hosts(http, &stun, external_ip.as_ref())?;
         let stun = stun_pairs(stun, stun_alt_port)?;
         let (stun_tcp, stun_tls) = (StreamAddrs::tcp(&stun_tcp, &stun)?, StreamAddrs::tls(&stun_tls, &stun)?);
-        let relay = relay_settings(self.relay)?;
+        let relay = relay_settings(self.relay.clone())?;
         check_seeds(&self.cluster.seeds)?;
 
         let admin_token = admin_token(self.access.admin_token, self.access.admin_token_file)?;
@@ -92,10 +106,6 @@ impl ServeArgs {
         let raft_secret = RaftSecret::of(&self.raft, self.access.join_token.as_ref(), api_tokens)?;
 
         let join_token = self.access.join_token.map(|secret| secret.reveal().parse()).transpose()?;
-        let tls = match (self.tls.tls_cert, self.tls.tls_key) {
-            (Some(cert), Some(key)) => Some(TlsFiles { cert, key }),
-            _ => None,
-        };
         let max_nodes = self.limits.max_nodes;
         let mut stun_limits = self.quotas.limits();
         stun_limits.relay.introductions = stun_limits.relay.introductions.max(PAIRS_PER_NODE * max_nodes);
@@ -112,7 +122,10 @@ impl ServeArgs {
             stun_tls,
             external_ip,
             public_host,
+            public_port: self.public_addr.and_then(|public| public.port).map(NonZeroU16::get),
+            turns_port: self.tls.turns_port,
             relay,
+            relay_auth: self.relay.auth.validate(raft_secret.as_ref())?,
             #[cfg(feature = "publish")]
             public: self.public.settings(),
             stun_limits,
@@ -130,7 +143,8 @@ impl ServeArgs {
             simulates_public_seed: false,
             admin_token,
             viewer_token,
-            tls,
+            tls: self.tls.tls_cert.zip(self.tls.tls_key).map(|(cert, key)| TlsFiles { cert, key }),
+            acme: self.acme,
             data: self.data,
             programs: ProgramSources::of_flag(self.programs)?,
             drain_timeout: self.drain_timeout,
@@ -217,50 +231,6 @@ fn one_for_each_core() -> NonZeroU8 {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let count = cores.try_into().unwrap_or(u8::MAX);
     NonZeroU8::new(count).map_or(NonZeroU8::MIN, |count| count.min(MAX_STUN_THREADS))
-}
-
-fn relay_settings(args: RelayArgs) -> Result<Option<RelaySettings>, ConfigError> {
-    let RelayArgs {
-        relay_ips,
-        relay_ports: ports,
-        relay_allow_peers: allow,
-        relay_deny_peers: deny,
-        relay_username_anonymity: username_anonymity,
-        relay_kernel: in_kernel,
-    } = args;
-    let is_off = relay_ips.iter().all(|given| *given == RelayAddr::Off);
-    if !is_off && relay_ips.contains(&RelayAddr::Off) {
-        return Err(ConfigError::StreamOff { flag: "--relay-ip" });
-    }
-    if in_kernel && is_off {
-        return Err(ConfigError::KernelWithoutRelay);
-    }
-    let finds_ips = relay_ips.contains(&RelayAddr::Auto);
-    let ips: Vec<IpAddr> = relay_ips
-        .iter()
-        .filter_map(|given| match given {
-            RelayAddr::Auto | RelayAddr::Off => None,
-            RelayAddr::At(ip) => Some(*ip),
-        })
-        .collect();
-    if finds_ips && !ips.is_empty() {
-        return Err(ConfigError::RelayAuto);
-    }
-    for (index, &ip) in ips.iter().enumerate() {
-        if ip.is_multicast() || ip.is_unspecified() || ip == IpAddr::from([255; 4]) {
-            return Err(ConfigError::NotAHost { flag: "--relay-ip", addr: ip });
-        }
-        if ips[..index].iter().any(|other| other.is_ipv4() == ip.is_ipv4()) {
-            return Err(ConfigError::TooManyRelayIps { ip });
-        }
-    }
-    for (flag, blocks) in [("--relay-allow-peer", &allow), ("--relay-deny-peer", &deny)] {
-        if blocks.len() > MAX_PEER_BLOCKS {
-            return Err(ConfigError::TooManyBlocks { flag, most: MAX_PEER_BLOCKS, count: blocks.len() });
-        }
-    }
-    let settings = RelaySettings { ips, finds_ips, ports, allow, deny, username_anonymity, in_kernel };
-    Ok((!is_off).then_some(settings))
 }
 
 fn check_seeds(seeds: &[SeedAddr]) -> Result<(), ConfigError> {

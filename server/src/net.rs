@@ -1,6 +1,7 @@
 //! Sockets, addresses, the TLS identity and connection limits, shared by all listeners.
 
 pub(crate) mod addresses;
+pub(crate) mod challenge_listener;
 pub(crate) mod gate;
 pub(crate) mod hop;
 pub(crate) mod identity;

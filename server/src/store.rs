@@ -11,6 +11,7 @@
 pub(crate) mod attestations;
 pub(crate) mod audit;
 pub(crate) mod backup;
+pub(crate) mod certificates;
 pub(crate) mod changeset;
 mod check;
 pub(crate) mod cluster_secrets;
@@ -344,7 +345,8 @@ pub(crate) async fn peek_relay(path: &Path) -> Result<Option<SqliteConnection>, 
     peek(path, "relay_secrets").await
 }
 
-async fn peek(path: &Path, table: &str) -> Result<Option<SqliteConnection>, OpenError> {
+/// Opens the registry read-only. Returns `None` if it does not contain this table yet.
+pub(crate) async fn peek(path: &Path, table: &str) -> Result<Option<SqliteConnection>, OpenError> {
     let options = SqliteConnectOptions::new().filename(path).read_only(true).busy_timeout(BUSY_TIMEOUT);
     let mut conn = options.connect().await?;
     let has_table: i64 = sqlx::query_scalar("SELECT count(*) FROM sqlite_schema WHERE name = ?")

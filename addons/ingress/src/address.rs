@@ -4,17 +4,10 @@ use std::fmt;
 use std::num::NonZeroU16;
 use std::str::FromStr;
 
+pub use meetpoint_acme::HostName;
+use meetpoint_acme::NameError;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
-
-/// RFC 1035, section 2.3.4.
-const MAX_LABEL_LEN: usize = 63;
-const MAX_NAME_LEN: usize = 253;
-
-/// A DNS name in lower case, without a dot at its end. A single label stands for that label below the server's public domain.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String")]
-pub struct HostName(String);
 
 /// The name or the TCP port at which visitors reach an offer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -31,88 +24,15 @@ pub enum Address {
 #[serde(try_from = "String")]
 pub struct AddressPattern(String);
 
-/// Why a text is no address.
+/// An error parsing an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs, reason = "each variant is documented by its error message")]
 pub enum AddressError {
-    #[error("expected a host name such as www.example.com, without a scheme, port or path")]
-    Url,
-    #[error("host name contains non-ASCII characters; use its Punycode form (xn--...)")]
-    NotAscii,
-    #[error(
-        "invalid host name: each label must be 1 to 63 letters, digits or hyphens, and must not start \
-         or end with a hyphen"
-    )]
-    Label,
-    #[error("host name is too long (limit 253 characters)")]
-    TooLong,
-    #[error("expected a host name, not an IP address or a number")]
-    Numeric,
+    #[error(transparent)]
+    Name(#[from] NameError),
     #[error("invalid port: expected a number from 1 to 65535")]
     Port,
-}
-
-impl HostName {
-    /// The name as text.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
-    /// The label that an offer gets if its owner names none: `OFFER-NODE`.
-    ///
-    /// # Errors
-    /// The two names are too long for one label.
-    pub fn default_label(offer: &str, node: &str) -> Result<Self, AddressError> {
-        format!("{offer}-{node}").replace(['.', '_'], "-").trim_matches('-').parse()
-    }
-
-    /// The full name: a single label is put below `domain`. `None` if that needs a domain and there is none.
-    #[must_use]
-    pub fn below(&self, domain: Option<&Self>) -> Option<Self> {
-        if self.is_label() { format!("{self}.{}", domain?).parse().ok() } else { Some(self.clone()) }
-    }
-
-    /// Whether this name is a single label.
-    #[must_use]
-    pub fn is_label(&self) -> bool {
-        !self.0.contains('.')
-    }
-
-    /// Whether this name is exactly one label below `domain`.
-    #[must_use]
-    pub fn is_child_of(&self, domain: &Self) -> bool {
-        self.0.split_once('.').is_some_and(|(_, parent)| parent == domain.0)
-    }
-}
-
-impl FromStr for HostName {
-    type Err = AddressError;
-
-    fn from_str(text: &str) -> Result<Self, AddressError> {
-        let text = text.trim();
-        let text = text.strip_suffix('.').unwrap_or(text);
-        let is_label = |label: &str| {
-            (1..=MAX_LABEL_LEN).contains(&label.len())
-                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-                && !label.starts_with('-')
-                && !label.ends_with('-')
-        };
-        if text.contains([':', '/']) {
-            Err(AddressError::Url)
-        } else if !text.is_ascii() {
-            Err(AddressError::NotAscii)
-        } else if text.len() > MAX_NAME_LEN {
-            Err(AddressError::TooLong)
-        } else if !text.split('.').all(is_label) {
-            Err(AddressError::Label)
-        } else if text.rsplit('.').next().is_some_and(is_number) {
-            Err(AddressError::Numeric)
-        } else {
-            Ok(Self(text.to_ascii_lowercase()))
-        }
-    }
 }
 
 fn is_number(text: &str) -> bool {
@@ -128,7 +48,8 @@ impl FromStr for Address {
         if is_number(text) {
             return text.parse().map(Self::Port).map_err(|_| AddressError::Port);
         }
-        text.strip_prefix("https://").map_or(text, |name| name.trim_end_matches('/')).parse().map(Self::Host)
+        let name = text.strip_prefix("https://").map_or(text, |name| name.trim_end_matches('/'));
+        Ok(Self::Host(name.parse()?))
     }
 }
 
@@ -148,7 +69,7 @@ impl AddressPattern {
     #[must_use]
     pub fn matches(&self, address: &Address, domain: Option<&HostName>) -> bool {
         let Address::Host(name) = address else { return self.0 == address.to_string() };
-        let Some((label, parent)) = name.0.split_once('.') else { return false };
+        let Some((label, parent)) = name.as_str().split_once('.') else { return false };
         let (pattern, wanted_parent) = match self.0.split_once('.') {
             Some((pattern, parent)) => (pattern, Some(parent)),
             None => (self.0.as_str(), domain.map(HostName::as_str)),
@@ -168,7 +89,7 @@ impl FromStr for AddressPattern {
         let text = text.trim();
         match text.split_once('*').filter(|(start, _)| !start.contains('.')) {
             Some((start, end)) => {
-                let mut name = format!("{start}x{end}").parse::<HostName>()?.0;
+                let mut name = format!("{start}x{end}").parse::<HostName>()?.to_string();
                 name.replace_range(start.len()..=start.len(), "*");
                 Ok(Self(name))
             }
@@ -189,17 +110,11 @@ macro_rules! try_from_string {
     )+};
 }
 
-try_from_string!(HostName, Address, AddressPattern);
+try_from_string!(Address, AddressPattern);
 
 impl From<Address> for String {
     fn from(address: Address) -> Self {
         address.to_string()
-    }
-}
-
-impl fmt::Display for HostName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 
@@ -231,13 +146,13 @@ mod tests {
             ("02222", Ok("2222")),
             ("0", Err(AddressError::Port)),
             ("65536", Err(AddressError::Port)),
-            ("203.0.113.1", Err(AddressError::Numeric)),
-            ("example.com:443", Err(AddressError::Url)),
-            ("https://example.com/photos", Err(AddressError::Url)),
-            ("bücher.example", Err(AddressError::NotAscii)),
-            ("a..b", Err(AddressError::Label)),
-            ("*.example.com", Err(AddressError::Label)),
-            ("", Err(AddressError::Label)),
+            ("203.0.113.1", Err(NameError::Numeric.into())),
+            ("example.com:443", Err(NameError::Url.into())),
+            ("https://example.com/photos", Err(NameError::Url.into())),
+            ("bücher.example", Err(NameError::NotAscii.into())),
+            ("a..b", Err(NameError::Label.into())),
+            ("*.example.com", Err(NameError::Label.into())),
+            ("", Err(NameError::Label.into())),
         ] {
             assert_eq!(text.parse::<Address>().map(String::from), expect.map(str::to_owned), "{text}");
         }

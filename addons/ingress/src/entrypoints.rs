@@ -5,6 +5,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_acme::ACME_PROTOCOL;
 use rustls::AlertDescription;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
@@ -12,7 +13,6 @@ use tokio_rustls::server::StartHandshake;
 use tracing::{debug, trace};
 
 use crate::address::Address;
-use crate::certificates::ACME_PROTOCOL;
 use crate::copy::copy;
 use crate::front::Entrypoint;
 use crate::hello::{self, Hello};

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
+use meetpoint_acme::{ACME_PROTOCOL, Certificates};
 use meetpoint_io::tasks::Tasks;
 use meetpoint_relay::{ConnectionLimiter, ConnectionPermit, HandshakeQueue, LimitReached};
 use parking_lot::RwLock;
@@ -11,7 +12,6 @@ use rustls::ServerConfig;
 use rustls::crypto::ring::{Ticketer, default_provider};
 
 use crate::address::{Address, HostName};
-use crate::certificates::{ACME_PROTOCOL, Certificates};
 use crate::front::Front;
 use crate::protocol::Ends;
 use crate::route::{Full, Route, RoutePermit};

@@ -13,7 +13,6 @@
 //! Deliberately absent: who may publish what, and where certificates are stored. The server's registry has both.
 
 mod address;
-mod certificates;
 mod copy;
 mod entrypoints;
 mod executor;
@@ -29,13 +28,13 @@ mod web;
 mod wire;
 
 pub use address::{Address, AddressError, AddressPattern, HostName};
-pub use certificates::{
-    AcmeDirectory, CertificateSettings, CertificateStatus, Certificates, GivenCertificate, LETS_ENCRYPT,
-    Vault,
-};
 pub use front::{Entrypoint, Front, Proxies};
 pub use guard::AccessKeys;
 pub use ingress::Ingress;
+pub use meetpoint_acme::{
+    AcmeDirectory, CertificateSettings, CertificateStatus, Certificates, GivenCertificate, LETS_ENCRYPT,
+    Vault,
+};
 pub use protocol::{Ends, MAX_PUBLICATIONS, Mode, Outcome, Publication, TUNNEL_PROTOCOL, tunnel_path};
 pub use route::{Absent, NodeLimit, Origin, Route};
 pub use tunnel::{Link, SessionId, Tunnel, UpgradeError, upgrade};

@@ -4,10 +4,10 @@
 use std::net::SocketAddr;
 use std::str::FromStr;
 
+use meetpoint_acme::CertificateStatus;
 use serde::{Deserialize, Serialize};
 
 use crate::address::Address;
-use crate::certificates::CertificateStatus;
 use crate::guard::AccessKeys;
 
 /// The protocol to which a node's request is upgraded (RFC 9110, section 7.8).

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use meetpoint_acme::Certificates;
 use meetpoint_io::tasks::Tasks;
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
@@ -17,7 +18,6 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use crate::address::Address;
-use crate::certificates::Certificates;
 use crate::copy::copy;
 use crate::front::{Entrypoint, Front};
 use crate::guard::AccessKeys;

@@ -48,7 +48,6 @@ const MAX_HTTP2_STREAMS: u32 = 100;
 const HTTP2_STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// The unsent bytes of one HTTP/2 response.
 const HTTP2_SEND_BUFFER_BYTES: usize = 64 * 1024;
-const ACME_PATH: &str = "/.well-known/acme-challenge/";
 
 pub(crate) async fn serve_http1(
     ingress: &Arc<Ingress>,
@@ -113,8 +112,7 @@ pub(crate) async fn serve_plain(ingress: &Ingress, wire: Wire) -> io::Result<()>
 fn answer_plain(ingress: &Ingress, request: &Request<Incoming>) -> Response<ResponseBody> {
     let page = |page: Page| page.response(pages::wants_html(request.headers()));
     let Some((name, _)) = headers::host(request.uri(), request.headers()) else { return page(Page::Unknown) };
-    let token = request.uri().path().strip_prefix(ACME_PATH);
-    if let Some(answer) = token.and_then(|token| ingress.certificates.http_answer(&name, token)) {
+    if let Some(answer) = ingress.certificates.challenges().http_response(request.uri().path()) {
         return Response::new(ResponseBody::text(answer));
     }
     if ingress.route(&Address::Host(name.clone())).is_none() {

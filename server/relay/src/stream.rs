@@ -58,8 +58,9 @@ pub const STUN_REQUEST: u8 = 0;
 pub const TURN_ALPN: &[u8] = b"stun.turn";
 /// Adopted connections that wait for their task.
 const ADOPTION_QUEUE: usize = 64;
-/// The ALPN protocols that a client may offer (RFC 7443, section 3).
-const ALPN_PROTOCOLS: [&[u8]; 2] = [TURN_ALPN, b"stun.nat-discovery"];
+/// The ALPN protocols that a client may offer (RFC 7443, section 3). If this listener is reachable
+/// on port 443, certificate authorities also validate the server here (RFC 8737).
+const ALPN_PROTOCOLS: [&[u8]; 3] = [TURN_ALPN, b"stun.nat-discovery", b"acme-tls/1"];
 
 /// The listeners for TCP and TLS, before they accept connections.
 pub(crate) struct Streams {

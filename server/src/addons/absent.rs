@@ -67,7 +67,6 @@ const FEATURES: &[Feature] = &[
             ("public-cert", "MEETPOINT_PUBLIC_CERT"),
             ("public-key", "MEETPOINT_PUBLIC_KEY"),
             ("public-requests-per-source", "MEETPOINT_PUBLIC_REQUESTS_PER_SOURCE"),
-            ("acme-directory", "MEETPOINT_ACME_DIRECTORY"),
         ],
         folder: None,
         backup_prefix: None,

@@ -3,8 +3,8 @@
 //! # A visitor's request
 //!
 //! 1. `meetpoint up --publish` opens a tunnel and sends its publications. The server settles all addresses (`publishing/rules.rs`), gives
-//!    the ingress its routes, and has the missing certificates ordered (`addons/ingress/src/certificates`).
-//! 2. The ingress reads the name in a visitor's TLS handshake (`entrypoints.rs` of that crate). It passes a sealed connection on as it is,
+//!    the ingress its routes, and has the missing certificates ordered (`server/acme`).
+//! 2. The ingress reads the name in a visitor's TLS handshake (`entrypoints.rs` of the ingress). It passes a sealed connection on as it is,
 //!    and ends the TLS of any other.
 //! 3. The proxy (`web/proxy.rs`) checks password and limits, opens a stream of the tunnel, and sends the request in the same write. The
 //!    node (`tunnel_client.rs`) copies between that stream and the service.
@@ -54,10 +54,7 @@ pub(super) fn certificate_source(app: &App) -> CertificateSource {
 fn overdue_certificates(publishing: &Publishing, now: UnixMs) -> Vec<OverdueCertificate> {
     let given = publishing.given_certificate().and_then(|given| OverdueCertificate::of(given, now));
     let given = given.map(|given| OverdueCertificate { name: "the published names".to_owned(), ..given });
-    let ordered = publishing.failing_certificates().into_iter().map(|(name, status)| OverdueCertificate {
-        name: name.to_string(),
-        not_after: status.not_after_s.map(|seconds| UnixMs(seconds.cast_signed() * 1_000)),
-        reason: status.error,
-    });
+    let failing = publishing.failing_certificates();
+    let ordered = failing.iter().map(|(name, status)| OverdueCertificate::of_order(name, status));
     ordered.chain(given).collect()
 }

@@ -13,10 +13,12 @@
 //! * `handler`: the requests of other servers, and of operators about them.
 //! * `relay`, `stun_router`: each server's STUN and TURN server, and its connection to the leader's broker.
 //! * `stores`: the logs and the block directory, with a Raft group each. `log_reads`: reading logs at a follower.
+//! * `certificates`: automatic certificates on a follower.
 //! * `disk`: hung disks and diverged copies.
 //! * `upgrade`: servers of different releases. `recover`: continuing without a majority.
 
 mod accept;
+mod certificates;
 mod client_header;
 mod control_link;
 mod disk;
@@ -161,7 +163,8 @@ impl RaftServer {
             raft_group: raft_group.clone(),
             stun_router: relay.stun_router.clone(),
             process: process.clone(),
-            responder: Responder::new(&config, handle, listen_addrs, addresses),
+            challenges: certificates::start(&config, &addons, relay.identity(), &tasks)?,
+            responder: Responder::new(&config, relay.identity(), handle, listen_addrs, addresses),
             tasks: tasks.clone(),
         };
         let peer_tls = TlsAcceptor::from(identity.server_config(&[ALPN])?);

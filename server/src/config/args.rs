@@ -14,7 +14,7 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterName, ClusterNetwork, NetworkType, PublicKey, SeedAddr, SeedName};
 use meetpoint_turn::Cidr;
 
-use super::{LimitArgs, MAX_STUN_THREADS, PublicAddr, QuotaArgs, StreamAddr};
+use super::{AcmeArgs, LimitArgs, MAX_STUN_THREADS, PublicAddr, QuotaArgs, RelayArgs, StreamAddr, TurnsPort};
 use crate::addons;
 
 /// Configuration of the rendezvous server. Each flag can also be set by an environment variable.
@@ -97,6 +97,9 @@ pub struct ServeArgs {
     /// The server's certificate.
     #[command(flatten)]
     pub tls: TlsArgs,
+    /// Automatic certificates.
+    #[command(flatten)]
+    pub acme: AcmeArgs,
     /// Notifications to the operator.
     #[cfg(feature = "notify")]
     #[command(flatten)]
@@ -203,78 +206,6 @@ pub struct ListenArgs {
     /// is resolved every 30 seconds.
     #[arg(long, env = "MEETPOINT_EXTERNAL_IP", value_name = "IP|NAME", value_parser = external)]
     pub external_ip: Option<Host>,
-}
-
-/// The TURN relay.
-#[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Relay")]
-pub struct RelayArgs {
-    /// Local IP address to allocate relayed addresses on, `auto` or `off`.
-    ///
-    /// You can specify one address per address family. If the address is not public, --external-ip
-    /// is advertised to peers instead. `auto` detects the address and tracks changes to it, and
-    /// `off` disables the relay. Defaults to `auto` if --public is set, and to `off` otherwise.
-    #[arg(long = "relay-ip", env = "MEETPOINT_RELAY_IP", value_name = "IP|auto|off", value_delimiter = ',')]
-    pub relay_ips: Vec<RelayAddr>,
-    /// UDP port range for relayed addresses.
-    ///
-    /// Each allocation uses one or two ports.
-    #[arg(long, env = "MEETPOINT_RELAY_PORTS", value_name = "MIN-MAX", default_value = "49152-65535", value_parser = ports)]
-    pub relay_ports: PortRange,
-    /// Non-public address ranges that the relay is allowed to send to.
-    #[arg(
-        long = "relay-allow-peer",
-        env = "MEETPOINT_RELAY_ALLOW_PEER",
-        value_name = "CIDR",
-        value_delimiter = ','
-    )]
-    pub relay_allow_peers: Vec<Cidr>,
-    /// Address ranges that the relay must never send to.
-    ///
-    /// This takes precedence over --relay-allow-peer.
-    #[arg(
-        long = "relay-deny-peer",
-        env = "MEETPOINT_RELAY_DENY_PEER",
-        value_name = "CIDR",
-        value_delimiter = ','
-    )]
-    pub relay_deny_peers: Vec<Cidr>,
-    /// Accept hashed usernames for static users (username anonymity, RFC 8489).
-    ///
-    /// When this is enabled, clients that support username anonymity cannot use time-limited
-    /// credentials. Meetpoint nodes are not affected.
-    #[arg(long, env = "MEETPOINT_RELAY_USERNAME_ANONYMITY")]
-    pub relay_username_anonymity: bool,
-    /// Relay busy UDP channels in the network driver using XDP.
-    ///
-    /// This requires Linux and the BPF and NET_ADMIN capabilities. Check the log to see whether it
-    /// was enabled successfully. Packets relayed this way bypass this machine's firewall rules,
-    /// traffic shaping and packet capture.
-    #[arg(long, env = "MEETPOINT_RELAY_KERNEL")]
-    pub relay_kernel: bool,
-}
-
-/// The value of `--relay-ip`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RelayAddr {
-    /// The addresses by which others reach this machine.
-    Auto,
-    /// The given address.
-    At(IpAddr),
-    /// No relay.
-    Off,
-}
-
-impl std::str::FromStr for RelayAddr {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            auto if auto.eq_ignore_ascii_case("auto") => Ok(Self::Auto),
-            off if off.eq_ignore_ascii_case("off") => Ok(Self::Off),
-            _ => ip(text).map(Self::At).map_err(|_| "expected an IP address, `auto` or `off`".to_owned()),
-        }
-    }
 }
 
 /// Ports from the first to the last, both included.
@@ -451,12 +382,18 @@ pub struct TlsArgs {
     ///
     /// If this is not set, a self-signed certificate is generated on first start and saved under
     /// `tls` in the data directory. A renewed certificate is loaded within 30 seconds, or
-    /// immediately on SIGHUP.
+    /// immediately on SIGHUP. To obtain a certificate automatically, use --acme instead.
     #[arg(long, env = "MEETPOINT_TLS_CERT", value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
     /// Private key for --tls-cert, in PEM format.
     #[arg(long, env = "MEETPOINT_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
+    /// Additional public port to list for TURN over TLS in `iceServers`, or `off`.
+    ///
+    /// Set this if a TCP proxy forwards the port to --http or --stun-tls. Defaults to the public
+    /// HTTPS port, unless that is 8080 or --trusted-proxy is set without --acme.
+    #[arg(long, env = "MEETPOINT_TURNS_PORT", value_name = "PORT|off")]
+    pub turns_port: Option<TurnsPort>,
 }
 
 /// A secret from the command line. `Debug` hides it.
@@ -541,7 +478,7 @@ fn days(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_secs(u64::from(days.get()) * 24 * 60 * 60))
 }
 
-fn ip(text: &str) -> Result<IpAddr, String> {
+pub(super) fn ip(text: &str) -> Result<IpAddr, String> {
     // IPv6 is in brackets wherever a port follows, so people copy it with them.
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     bare.parse().map_err(|_| "expected an IP address".to_owned())

@@ -11,7 +11,10 @@ use meetpoint_proto::token::ParseTokenError;
 use meetpoint_proto::{ClusterNetwork, Code, NetworkType, SeedAddr};
 use thiserror::Error;
 
-use super::{MAX_ADMIN_TOKEN_LEN, MAX_SEEDS, MAX_STUN_PER_FAMILY, MIN_ADMIN_TOKEN_LEN, MIN_SECRET_CHARS};
+use super::{
+    MAX_ACME_NAMES, MAX_ADMIN_TOKEN_LEN, MAX_SEEDS, MAX_STUN_PER_FAMILY, MIN_ADMIN_TOKEN_LEN,
+    MIN_SECRET_CHARS,
+};
 use crate::config::data_dir::details_of;
 
 /// The configuration is refused. Nothing has been stored.
@@ -30,6 +33,25 @@ pub enum ConfigError {
          or run `meetpoint servers recover` to continue without the other servers"
     )]
     OneOfSeveral(PathBuf),
+    /// `--acme` is set together with a flag that contradicts it.
+    #[error("--acme cannot be used together with {0}; remove one of them")]
+    AcmeConflict(&'static str),
+    /// `--acme` is set, but no host name is known.
+    #[error(
+        "--acme requires a host name, and does not support IP addresses; create a DNS record for \
+         this machine and specify it with --acme-domain NAME (or --public NAME on a server)"
+    )]
+    AcmeWithoutName,
+    /// `--acme-domain` lists too many names.
+    #[error("--acme-domain: too many names ({0}); specify at most {MAX_ACME_NAMES}")]
+    TooManyAcmeNames(usize),
+    /// Published services and the server itself are configured to listen on the same address.
+    #[error(
+        "--public-https {0}: the server itself listens on this port (--public or --http), and \
+         published services need a separate port or IP address. If you only need a trusted \
+         certificate for the server, use --acme instead"
+    )]
+    PublishPortShared(SocketAddr),
     /// The secret of the servers could be guessed.
     #[error(
         "--secret-file {0}: the secret is too short (minimum {MIN_SECRET_CHARS} characters); generate \
@@ -42,6 +64,14 @@ pub enum ConfigError {
          server; use a different value for one of them"
     )]
     RaftSecretReused(&'static str),
+    /// There are too many application secrets.
+    #[error("--relay-secret and --relay-secret-file contain {count} secrets; use at most {most}")]
+    TooManyRelaySecrets {
+        /// The number of different secrets.
+        count: usize,
+        /// The limit.
+        most: usize,
+    },
     /// `--raft-addr` is an unspecified address, which other servers can't connect to.
     #[error(
         "--raft-addr {0}: wildcard addresses are not allowed; use a local address that the other \
@@ -108,6 +138,9 @@ pub enum ConfigError {
     /// The kernel is to relay, but the server has no relay.
     #[error("--relay-kernel requires the relay to be enabled; set --relay-ip")]
     KernelWithoutRelay,
+    /// The relay in the kernel needs a port for each allocation.
+    #[error("--relay-kernel cannot be combined with --relay-shared-ports; remove one of them")]
+    KernelWithSharedPorts,
     /// The relay can't find an address.
     #[error("--relay-ip auto: no usable network address found; connect this machine to a network")]
     NoRelayAddress,

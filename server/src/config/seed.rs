@@ -10,7 +10,10 @@ use meetpoint_proto::seed::Host;
 use meetpoint_turn::Cidr;
 
 use super::args::{external, port, ports, socket, time_or_zero};
-use super::{ConfigError, PortRange, QuotaArgs, RelayAddr, Secret, ServeArgs, ServeConfig, StreamAddr};
+use super::relay::shared_ports;
+use super::{
+    AcmeArgs, ConfigError, PortRange, QuotaArgs, RelayAddr, Secret, ServeArgs, ServeConfig, StreamAddr,
+};
 
 /// Configuration of a seed on a public machine.
 #[derive(Debug, Clone, Args)]
@@ -75,6 +78,13 @@ pub struct SeedArgs {
     /// Defaults to 49152-65535.
     #[arg(long, env = "MEETPOINT_RELAY_PORTS", value_name = "MIN-MAX", value_parser = ports)]
     pub relay_ports: Option<PortRange>,
+    /// Small UDP port range that all allocations share, instead of --relay-ports.
+    ///
+    /// Use this if you cannot open thousands of ports, for example 49152-49155 in Docker or
+    /// Kubernetes. The range limits how many clients can talk to the same peer address and port at
+    /// the same time.
+    #[arg(long, env = "MEETPOINT_RELAY_SHARED_PORTS", value_name = "MIN-MAX", value_parser = shared_ports)]
+    pub relay_shared_ports: Option<PortRange>,
     /// Address ranges of trusted TCP proxies in front of the seed.
     ///
     /// These proxies can report client addresses using the PROXY protocol.
@@ -85,6 +95,9 @@ pub struct SeedArgs {
         value_delimiter = ','
     )]
     pub trusted_proxies: Vec<Cidr>,
+    /// Automatic certificates.
+    #[command(flatten)]
+    pub acme: AcmeArgs,
     /// Quotas of STUN and the relay.
     #[command(flatten)]
     pub quotas: QuotaArgs,
@@ -106,8 +119,12 @@ impl SeedArgs {
         args.listen.external_ip = self.external_ip;
         args.relay.relay_ips = self.relay_ips;
         args.relay.relay_ports = self.relay_ports.unwrap_or(args.relay.relay_ports);
+        args.relay.relay_shared_ports = self.relay_shared_ports;
         args.quotas = self.quotas;
+        args.acme = self.acme;
+
         let mut config = args.validate()?;
+        config.public_port = port;
         config.access_limits.trusted_proxies = self.trusted_proxies;
         if let Some(port) = port.filter(|_| self.http.is_none()) {
             config.http.set_port(port);

@@ -1,7 +1,7 @@
 //! The server's validated runtime configuration.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::num::NonZeroU8;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,7 +10,9 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterNetwork, ClusterSecret, JoinToken, NetworkType, SeedAddr};
 use meetpoint_turn::{Cidr, Limits as StunLimits};
 
-use super::{AccessLimits, ConfigError, ForeignCluster, PortRange, Secret, StreamAddrs};
+use super::{
+    AccessLimits, AcmeArgs, ConfigError, ForeignCluster, RelaySettings, Secret, StreamAddrs, TurnsPort,
+};
 
 /// A valid configuration.
 #[derive(Debug, Clone)]
@@ -39,8 +41,14 @@ pub struct ServeConfig {
     pub external_ip: Option<Host>,
     /// The host of `--public`. The settings that it stands for are in the other fields.
     pub public_host: Option<Host>,
+    /// The port of `--public`, or of a seed's invitation.
+    pub public_port: Option<u16>,
+    /// The additional public port for TURN over TLS, if given.
+    pub turns_port: Option<TurnsPort>,
     /// The relay's settings; `None` if this server relays nothing.
     pub relay: Option<RelaySettings>,
+    /// The relay's realm and the secrets of applications.
+    pub relay_auth: super::RelayAuth,
     /// The settings of public addresses; `None` if nothing can be published.
     #[cfg(feature = "publish")]
     pub public: Option<crate::addons::PublicSettings>,
@@ -78,6 +86,8 @@ pub struct ServeConfig {
     pub viewer_token: Option<GivenToken>,
     /// Certificate and key, if given.
     pub tls: Option<TlsFiles>,
+    /// The settings for automatic certificates.
+    pub acme: AcmeArgs,
     /// The data directory.
     pub data: PathBuf,
     /// The programs that the server hands out.
@@ -154,25 +164,6 @@ impl Default for SeedTiming {
             per_target: Duration::from_secs(60),
         }
     }
-}
-
-/// The relay's settings.
-#[derive(Debug, Clone)]
-pub struct RelaySettings {
-    /// The addresses on which relayed addresses are opened, at most one of each family.
-    pub ips: Vec<IpAddr>,
-    /// The server finds these addresses itself.
-    pub finds_ips: bool,
-    /// The ports of relayed addresses.
-    pub ports: PortRange,
-    /// Non-public peers that are allowed.
-    pub allow: Vec<Cidr>,
-    /// Peers that are always denied.
-    pub deny: Vec<Cidr>,
-    /// Whether the relay announces username anonymity (RFC 8489).
-    pub username_anonymity: bool,
-    /// Busy channels are relayed in the kernel where that is possible.
-    pub in_kernel: bool,
 }
 
 /// The files of certificate and key.

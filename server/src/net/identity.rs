@@ -9,16 +9,21 @@
 //! restart, and open connections are not affected. A certificate with a different key is also
 //! accepted, but the server logs a warning because nodes that pinned the old key will need a new
 //! join token. The [`reload`] module decides when to reload the files.
+//!
+//! Certificates obtained using ACME ([`automatic`]) use the key of the self-signed certificate.
 
+mod automatic;
 mod certificate;
 pub(crate) mod overdue;
 mod pem;
 mod reload;
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use meetpoint_acme::{HostName, is_validation};
 use meetpoint_io::file::Stamp;
 use meetpoint_io::tls::Validity;
 use meetpoint_proto::id::Fingerprint;
@@ -40,6 +45,7 @@ use crate::config::{ConfigError, TlsFiles};
 use crate::types::warning::{CertificateWarning, Warning};
 use crate::util::clock::UnixMs;
 
+use automatic::Automatic;
 pub(crate) use reload::{Watched, repin, watch};
 
 /// The server's TLS identity: the current certificate and key, and their files.
@@ -52,8 +58,7 @@ pub(crate) struct Identity {
     refused: Mutex<Option<String>>,
     /// The host by which clients reach the server. The operator's certificate should name it.
     host: OnceLock<Host>,
-    /// The server's name, with an authority's certificate for it. Its key is that of `current`, so pins hold for both.
-    public: RwLock<Option<(String, Arc<CertifiedKey>)>>,
+    automatic: Arc<Automatic>,
 }
 
 /// Certificate and key, ready for use.
@@ -174,7 +179,7 @@ impl Identity {
             last_read,
             refused: Mutex::default(),
             host: OnceLock::new(),
-            public: RwLock::default(),
+            automatic: Arc::default(),
         }
     }
 
@@ -237,20 +242,40 @@ impl Identity {
     }
 
     /// The private key, for a request of a certificate.
-    pub(crate) fn private_key_pem(&self) -> Option<String> {
-        read(&self.files.key).ok()
+    pub(crate) fn private_key_pem(&self) -> Result<String, ReloadError> {
+        read(&self.files.key)
     }
 
-    /// Sets the certificate for clients that ask for this name, unless its key is no longer the server's.
-    pub(crate) fn set_public(&self, name: &str, certified: Arc<CertifiedKey>) {
-        let is_own = certified.key.public_key() == self.current.read().certified.key.public_key();
-        *self.public.write() = is_own.then(|| (name.to_owned(), certified));
+    pub(crate) fn automatic(&self) -> &Automatic {
+        &self.automatic
     }
 
-    /// The host for which the server has the operator's certificate or an authority's.
+    /// Makes this identity use the same automatic certificates and challenges as `other`.
+    pub(crate) fn share_automatic(&mut self, other: &Self) {
+        self.automatic = Arc::clone(&other.automatic);
+    }
+
+    /// Replaces the automatic certificates. Those that do not use the server's key are ignored.
+    pub(crate) fn set_issued(&self, mut issued: HashMap<HostName, Arc<CertifiedKey>>) {
+        let own = Arc::clone(&self.current.read().certified);
+        issued.retain(|_, certified| certified.key.public_key() == own.key.public_key());
+        *self.automatic.issued.write() = issued;
+    }
+
+    /// Returns true if the operator's certificate or an automatic one covers this name.
+    pub(crate) fn is_certified(&self, name: &HostName) -> bool {
+        self.automatic.certificate(name.as_str()).is_some()
+            || self.certificate_for(&Host::Dns(name.to_string())).is_some()
+    }
+
+    /// Returns a host that the operator's certificate or an automatic one covers.
     pub(crate) fn certified_host(&self) -> Option<Host> {
-        let public = self.public.read().as_ref().map(|(name, _)| Host::Dns(name.clone()));
-        public.or_else(|| self.host().cloned())
+        if let Some(host) = self.host().filter(|host| self.certificate_for(host).is_some()) {
+            return Some(host.clone());
+        }
+
+        let listed = || certificate::first_name(self.current.read().certified.cert.first()?);
+        self.automatic.name().or_else(listed).map(|name| Host::Dns(name.to_string()))
     }
 
     /// Sets the host by which clients reach the server.
@@ -261,7 +286,8 @@ impl Identity {
 
     /// When the certificate expires, in seconds since 1970.
     pub(crate) fn not_after_s(&self) -> Option<u64> {
-        self.current.read().validity.map(|validity| validity.not_after_s)
+        let of_file = self.current.read().validity.map(|validity| validity.not_after_s);
+        self.automatic.not_after_s().or(of_file)
     }
 
     /// The host by which clients reach the server, if the certificate is the operator's.
@@ -282,6 +308,12 @@ impl Identity {
 
     /// The current warnings about the certificate.
     pub(crate) fn warnings(&self, now: UnixMs) -> Vec<Warning> {
+        let mut warnings = self.file_warnings(now);
+        warnings.extend(self.automatic.warnings(now).into_iter().map(Warning::Certificate));
+        warnings
+    }
+
+    fn file_warnings(&self, now: UnixMs) -> Vec<Warning> {
         let refused = self.refused.lock().clone();
         let current = self.current.read();
         let own = current.certified.cert.first();
@@ -322,10 +354,19 @@ impl Identity {
 
 impl ResolvesServerCert for Identity {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        match &*self.public.read() {
-            Some((name, certified)) if hello.server_name() == Some(name) => Some(Arc::clone(certified)),
-            _ => Some(Arc::clone(&self.current.read().certified)),
+        if is_validation(&hello) {
+            return self.automatic.challenges.tls_response(&hello);
         }
+
+        let issued = match hello.server_name() {
+            Some(name) => self.automatic.certificate(name),
+            // Some TURN clients verify the host name without sending it.
+            None if hello.alpn().is_none() => {
+                self.automatic.name().and_then(|name| self.automatic.certificate(name.as_str()))
+            }
+            None => None,
+        };
+        issued.or_else(|| Some(Arc::clone(&self.current.read().certified)))
     }
 }
 

@@ -33,6 +33,12 @@ pub(crate) fn listening_ips(listener: SocketAddr, machine: &[IpAddr]) -> Vec<IpA
     }
 }
 
+/// Returns true if two TCP listeners cannot be bound to these addresses at the same time.
+pub(crate) fn overlaps(a: SocketAddr, b: SocketAddr) -> bool {
+    let covers = |a: SocketAddr, b: SocketAddr| listening_ips(a, &[b.ip()]).contains(&b.ip());
+    a.port() != 0 && a.port() == b.port() && (covers(a, b) || covers(b, a))
+}
+
 /// Binds `--http`. If the default port is in use in IPv6, binds IPv4 alone and returns a warning.
 pub(crate) fn bind_http_of(config: &ServeConfig) -> Result<(TcpListener, Option<Warning>), ConfigError> {
     let (flag, addr) = ("--http", config.http);

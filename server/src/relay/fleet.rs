@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use meetpoint_acme::HostName;
 use meetpoint_broker::{Site, server_relay_id};
 use meetpoint_proto::ClusterName;
 use parking_lot::Mutex;
@@ -31,7 +32,7 @@ use tokio::sync::watch;
 
 use member::Relay;
 pub(crate) use member::{Fault, Member, REPORT_INTERVAL};
-pub(crate) use messages::Request;
+pub(crate) use messages::{Request, WebAccess};
 pub(crate) use responder::Responder;
 pub(crate) use seed_users::SeedUsers;
 pub(crate) use sessions::{Listed, Missing};
@@ -81,6 +82,9 @@ pub(crate) struct RelayReport {
     pub(crate) disk_free_bytes: Option<u64>,
     pub(crate) is_responsive: bool,
     pub(crate) site: Site,
+    pub(crate) web: WebAccess,
+    /// The names for which a server wants automatic certificates.
+    pub(crate) acme_names: Vec<HostName>,
 }
 
 impl RelayName {

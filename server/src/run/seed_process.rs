@@ -5,14 +5,17 @@
 //! home server's secrets, and makes no decisions about nodes. [`home`] maintains the link to the
 //! home server, and [`listener`] forwards client connections.
 
+mod certificates;
 mod home;
 mod listener;
 
+use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::addr;
 use meetpoint_relay::{RelayKeys, StunChannels, StunObservation};
@@ -28,6 +31,7 @@ use crate::config::secrets::{self, SecretsError};
 use crate::config::{ConfigError, SeedArgs};
 use crate::lifecycle::controls::Controls;
 use crate::net::addresses::AddressWatch;
+use crate::net::challenge_listener::ChallengeListener;
 use crate::net::identity::Identity;
 use crate::net::listen::{bind_http_of, shown};
 use crate::relay::fleet::Responder;
@@ -53,9 +57,10 @@ pub struct Seed {
     home: Arc<Home>,
     listener: Listener,
     turn: TurnServer,
+    renewal: BoxFuture<'static, Infallible>,
     observations: mpsc::Receiver<StunObservation>,
     _keys: watch::Sender<RelayKeys>,
-    _data: DataDir,
+    _data: Arc<DataDir>,
 }
 
 impl Seed {
@@ -92,16 +97,20 @@ impl Seed {
         for warning in listen_addrs.missing.iter().chain(&missing) {
             warn!(code = warning.code(), "{warning}");
         }
-        let data = open_data(&config.data, &invitation)?;
+        let challenge_listener = ChallengeListener::bind(&config, None)?;
+
+        let data = Arc::new(open_data(&config.data, &invitation)?);
         let key = secrets::seed_key(&data)?;
         let identity = Arc::new(Identity::load_or_make(&data)?);
+        let renewal = certificates::open(&config, &data, &identity, challenge_listener)?;
+
         let secret = guest_secret(&key, &invitation.cluster_key);
         let secrets = secret.and_then(|secret| Secrets::new(vec![secret])).map_err(SecretsError::from)?;
         let keys =
             watch::Sender::new(RelayKeys { secrets, users: Users::default(), restrictions: Arc::default() });
         let (turn, ends) = TurnServer::new(&config, http, sockets, &identity, keys.subscribe(), &addresses)?;
         let StunChannels { observations, requests } = ends.channels;
-        let responder = Responder::new(&config, &ends.handle, &listen_addrs, &addresses);
+        let responder = Responder::new(&config, &identity, &ends.handle, &listen_addrs, &addresses);
         let controls = Controls::new(&config, &identity, &ends.handle, &addresses);
         let listening =
             Listening::new(shown(http, config.listens_by_default.http), &listen_addrs, &addresses);
@@ -109,7 +118,17 @@ impl Seed {
             Homes { key, identity, listen_addrs, addresses, requests, responder, table: Arc::default() };
         let home = Arc::new(Home::new(homes, invitation, http.port(), config.external_ip.is_some()));
         let listener = Listener::new(TcpListener::from_std(socket)?, &home, ends.handle, &controls)?;
-        Ok(Self { listening, controls, home, listener, turn, observations, _keys: keys, _data: data })
+        Ok(Self {
+            listening,
+            controls,
+            home,
+            listener,
+            turn,
+            renewal,
+            observations,
+            _keys: keys,
+            _data: data,
+        })
     }
 
     /// The bound address for nodes and the home server.
@@ -163,6 +182,7 @@ impl Seed {
         };
         let part = tokio::select! {
             part = turn => part,
+            never = self.renewal => match never {},
             part = controls => part,
             () = observations => "STUN server",
             () = self.listener.run() => "listener",

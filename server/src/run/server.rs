@@ -2,6 +2,7 @@
 
 mod address_notifier;
 mod background;
+pub(crate) mod certificates;
 mod error;
 mod info;
 mod leader_context;
@@ -134,7 +135,7 @@ impl Server {
         let decision = decide(&config, &sockets).await?;
 
         let host = own_seed(&config, &decision.verdict).map(|seed| &seed.host);
-        let (data, identity) = open_data(&config, given_identity, host)?;
+        let (data, identity) = open_data(&config, given_identity, host, controls.as_ref())?;
         let tasks = ServerTasks::default();
         let (store, writer_ended) = Store::open(&data.file(files::REGISTRY), &tasks.core, replicas).await?;
         let started = UnixMs::now();
@@ -162,7 +163,8 @@ impl Server {
             raft_group: &raft_group,
             tasks: &tasks,
         };
-        let listening = sockets.addons.listen(&context).await?;
+        let acme = certificates::open(&context, &sockets.addons).await?;
+        let listening = sockets.addons.listen(&context, acme.as_ref().map(|acme| &acme.certificates)).await?;
         let (turn, TurnEnds { handle: machines, relay, channels }) =
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
         let controls =
@@ -190,7 +192,15 @@ impl Server {
             keys,
         });
         let listeners = listen(&app, http, metrics_socket, &config.access_limits)?;
-        let background = Background::new(&config, &app, &decision.verdict, listen_addrs, started);
+        let background = Background::new(
+            &config,
+            &app,
+            &decision.verdict,
+            listen_addrs,
+            started,
+            acme,
+            sockets.challenges,
+        );
         // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
         missing_relay::log(&app);
         info.log();
@@ -301,12 +311,16 @@ fn open_data(
     config: &ServeConfig,
     given: Option<Identity>,
     host: Option<&Host>,
+    controls: Option<&Controls>,
 ) -> Result<(Arc<DataDir>, Arc<Identity>), StartError> {
     let data = DataDir::open(&config.data)?;
     if let Some((given, host)) = given.as_ref().zip(host) {
         given.set_host(host.clone());
     }
-    let identity = given.map_or_else(|| Identity::load_or_make(&data), Ok)?;
+    let mut identity = given.map_or_else(|| Identity::load_or_make(&data), Ok)?;
+    if let Some(controls) = controls {
+        identity.share_automatic(&controls.reloader().process().identity);
+    }
     service::backup::remove_leftovers(&data)?;
     Ok((Arc::new(data), Arc::new(identity)))
 }

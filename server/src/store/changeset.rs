@@ -97,9 +97,9 @@ pub(crate) fn audited(changeset: &Changeset) -> Vec<String> {
     entries.flat_map(|part| part.rows.iter().filter_map(move |row| said(part, row))).collect()
 }
 
-/// Whether a changeset changes credentials of the relay.
+/// Whether a changeset changes credentials of the relay, or certificates.
 pub(crate) fn has_credentials(changeset: &Changeset) -> bool {
-    changeset.iter().any(|part| part.table.starts_with("relay_"))
+    changeset.iter().any(|part| part.table.starts_with("relay_") || part.table == "certificates")
 }
 
 /// The files that all servers share.

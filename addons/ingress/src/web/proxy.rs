@@ -20,7 +20,6 @@ use super::upstream::Upstream;
 use super::visitor::{Exchange, Peer, Visitor};
 use super::{headers, redirects};
 use crate::address::Address;
-use crate::certificates::unix_s;
 use crate::copy::copy;
 use crate::guard::Now;
 use crate::protocol::Mode;
@@ -55,6 +54,7 @@ async fn forward(visitor: &Arc<Visitor>, request: Request<Incoming>) -> Result<R
         return Err(Page::Misdirected);
     }
     headers::join_cookies(&mut head.headers);
+    let unix_s = || std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     let now = || Now { instant: Instant::now(), unix_s: unix_s() };
     let cookie = route.guard.as_ref().map(|guard| guard.check(now(), source, &name, &mut head));
     let cookie = cookie.transpose().map_err(Page::Denied)?.flatten();

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use meetpoint_ingress::{AcmeDirectory, HostName, LETS_ENCRYPT};
+use meetpoint_ingress::HostName;
 
 use crate::config::args::{ports, socket};
 use crate::config::{PortRange, StreamAddr, TlsFiles, count};
@@ -60,12 +60,6 @@ pub struct PublicArgs {
     /// Maximum concurrent requests and connections per visitor IP address.
     #[arg(long, env = "MEETPOINT_PUBLIC_REQUESTS_PER_SOURCE", value_name = "N", default_value = "256", value_parser = count)]
     pub public_requests_per_source: NonZeroU32,
-    /// ACME directory URL for obtaining certificates, or `off`.
-    ///
-    /// The server requests certificates for published host names from this certificate authority.
-    /// By using it, you accept its terms of service.
-    #[arg(long, env = "MEETPOINT_ACME_DIRECTORY", value_name = "URL|off", default_value = LETS_ENCRYPT)]
-    pub acme_directory: AcmeDirectory,
 }
 
 /// How a reverse proxy forwards traffic to the server.
@@ -98,8 +92,6 @@ pub struct PublicSettings {
     pub certificate: Option<TlsFiles>,
     /// The requests and connections of one source at a time.
     pub requests_per_source: usize,
-    /// The certificate authority.
-    pub acme_directory: AcmeDirectory,
 }
 
 impl PublicArgs {
@@ -121,7 +113,6 @@ impl PublicArgs {
             ports: self.public_ports,
             certificate: self.public_cert.zip(self.public_key).map(|(cert, key)| TlsFiles { cert, key }),
             requests_per_source: self.public_requests_per_source.get() as usize,
-            acme_directory: self.acme_directory,
         })
     }
 }

@@ -4,12 +4,10 @@
 //! ingress gets its routes, and each node its outcomes. The registry remembers the owners of addresses for the time in which they are away.
 //! If it can't be written, present nodes are served all the same.
 
-mod certificates;
 mod rules;
 mod sockets;
 mod tunnels;
 
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -49,15 +47,9 @@ const RENEW_WHILE_AWAY_MS: i64 = 7 * 24 * 3_600 * 1_000;
 pub(crate) struct Parts {
     pub(crate) sockets: PublicSockets,
     pub(crate) service: Arc<Service>,
-    /// The server's own certificate.
-    pub(crate) identity: Arc<Identity>,
     /// The certificate of `--public-cert`.
     pub(crate) given: Option<Arc<Identity>>,
     pub(crate) own_names: Vec<HostName>,
-    /// The server's private key in PEM, if its first name is to get a certificate by ACME.
-    pub(crate) own_key: Option<String>,
-    /// False while no server leads: an ordered certificate would be lost.
-    pub(crate) can_order: bool,
     /// The owner of visitors' connections.
     pub(crate) visitors: Tasks,
     /// The owner of tunnels, which outlast the visitors in a shutdown.
@@ -88,10 +80,12 @@ pub(crate) struct Published {
 
 impl Publishing {
     /// Makes the ingress, with the addresses that the registry has.
-    pub(crate) async fn open(settings: &PublicSettings, front: Front, parts: Parts) -> io::Result<Arc<Self>> {
-        let own = parts.own_names.first().cloned().zip(parts.own_key.clone());
-        let certificates = certificates::open(settings, &parts.service, parts.given.clone(), own);
-        let certificates = certificates.await.map_err(io::Error::other)?;
+    pub(crate) async fn open(
+        settings: &PublicSettings,
+        front: Front,
+        certificates: Arc<Certificates>,
+        parts: Parts,
+    ) -> io::Result<Arc<Self>> {
         let ingress = Ingress::new(
             Arc::clone(&certificates),
             front,
@@ -117,13 +111,12 @@ impl Publishing {
         Ok(Arc::new(publishing))
     }
 
-    /// Accepts visitors, orders certificates and settles addresses, until the shutdown begins.
+    /// Accepts visitors and settles addresses, until the shutdown begins.
     pub(crate) async fn run(self: Arc<Self>, proxies: Arc<TrustedProxies>) {
         let admit = |entrypoint, tcp, ends| self.ingress.admit(entrypoint, Wire::Left(tcp), ends);
         tokio::select! {
             () = self.parts.visitors.stop().cancelled_owned() => {}
             never = self.parts.sockets.accept(&proxies, admit) => match never {},
-            never = self.certificates.run(), if self.parts.can_order => match never {},
             () = self.follow_changes() => {}
         }
     }
@@ -199,10 +192,7 @@ impl Publishing {
     /// The names whose certificates can't be ordered or renewed.
     pub(crate) fn failing_certificates(&self) -> Vec<(HostName, CertificateStatus)> {
         let rows = self.rows.read();
-        let names = rows
-            .iter()
-            .filter_map(|row| tls_name(&row.address, row.mode))
-            .chain(self.space.own_names.first());
+        let names = rows.iter().filter_map(|row| tls_name(&row.address, row.mode));
         let states = names.map(|name| (name.clone(), self.certificates.status(name)));
         states.filter(|(_, status)| status.keeps_failing).collect()
     }
@@ -315,13 +305,7 @@ impl Publishing {
             row.away_since_ms.is_none_or(|since_ms| now.0 - since_ms < RENEW_WHILE_AWAY_MS)
         };
         let names = rows.filter(is_recent).filter_map(|row| tls_name(&row.address, row.mode));
-        let own =
-            self.space.own_names.first().filter(|_| self.parts.own_key.is_some() && self.space.has_https);
-        self.certificates.set_names(names.chain(own).cloned().collect::<BTreeSet<_>>());
-        if let Some((name, certificate)) = own.and_then(|name| Some((name, self.certificates.ordered(name)?)))
-        {
-            self.parts.identity.set_public(name.as_str(), certificate);
-        }
+        self.certificates.set_names(names.cloned().collect());
     }
 
     fn outcome(&self, publication: &Publication, verdict: Verdict) -> Outcome {

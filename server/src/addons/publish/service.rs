@@ -137,23 +137,6 @@ impl Service {
         });
         work.await
     }
-
-    /// The name and content of all stored certificates.
-    pub(crate) async fn certificates(&self) -> Result<Vec<(String, String)>, ServiceError> {
-        Ok(self.store().timed(store::certificates(self.store().reads())).await?)
-    }
-
-    /// Stores a certificate, or removes it.
-    pub(crate) async fn set_certificate(
-        &self,
-        name: String,
-        content: Option<String>,
-    ) -> Result<(), ServiceError> {
-        let work = self.store().write(move |tx| {
-            Box::pin(async move { Ok(store::set_certificate(tx, &name, content.as_deref()).await?) })
-        });
-        work.await
-    }
 }
 
 /// Gives the grant of a replaced node to its successor's join token, because the successor's key is not known yet.

@@ -225,32 +225,6 @@ pub(crate) async fn delete_publication(
     Ok(query.execute(db).await?.rows_affected() > 0)
 }
 
-/// The name and content of all certificates.
-pub(crate) async fn certificates(db: impl SqliteExecutor<'_>) -> Result<Vec<(String, String)>, StoreError> {
-    let rows = sqlx::query!("SELECT name, content FROM certificates").fetch_all(db).await?;
-    Ok(rows.into_iter().map(|row| (row.name, row.content)).collect())
-}
-
-/// Stores a certificate, or removes it.
-pub(crate) async fn set_certificate(
-    db: &mut SqliteConnection,
-    name: &str,
-    content: Option<&str>,
-) -> Result<(), StoreError> {
-    match content {
-        Some(content) => {
-            let query = sqlx::query!(
-                "INSERT INTO certificates (name, content) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET content = excluded.content",
-                name,
-                content
-            );
-            query.execute(db).await?
-        }
-        None => sqlx::query!("DELETE FROM certificates WHERE name = ?", name).execute(db).await?,
-    };
-    Ok(())
-}
-
 /// The rows that can be read. A damaged one grants nothing, and must not take the other addresses away.
 fn readable<Raw, Row: TryFrom<Raw>>(rows: Vec<Raw>) -> Vec<Row> {
     rows.into_iter().filter_map(|raw| raw.try_into().ok()).collect()

@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use meetpoint_acme::Challenges;
 use meetpoint_io::tasks::Tasks;
 use meetpoint_raft::{Channel, Consensus, Handler, ProcessResponse, SiteAddresses};
 use tokio::time::timeout;
 
+use super::certificates::accept_challenge;
 use super::leader_proxy::{HEAD_TIMEOUT, mux_config, receive_client, site_of};
 use super::stun_router::StunRouter;
 use crate::http::api::health::process::Process;
@@ -16,6 +18,7 @@ use crate::http::control::link::ControlLink;
 use crate::http::state::raft_group::{Lag, RaftGroup, RemoveError, ServerState, Servers};
 use crate::net::mux;
 use crate::relay::fleet::{Request, Responder};
+use crate::run::server::certificates::SHARE_CHALLENGE_PATH;
 use crate::service::broker_channel::Via;
 
 /// Passes each request of another server to the part of this server that answers it.
@@ -24,6 +27,7 @@ pub(super) struct PeerHandler {
     pub(super) raft_group: RaftGroup,
     pub(super) stun_router: StunRouter,
     pub(super) process: Process,
+    pub(super) challenges: Challenges,
     pub(super) responder: Responder,
     pub(super) tasks: Tasks,
 }
@@ -71,6 +75,10 @@ impl Handler for PeerHandler {
 
     fn process<'a>(&'a self, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>> {
         Box::pin(async move {
+            if let Some(challenge) = path.strip_prefix(SHARE_CHALLENGE_PATH) {
+                return accept_challenge(&self.challenges, challenge);
+            }
+
             let Some(request) = Request::from_path(path) else {
                 return self.process.tell(path).await.map_err(io::Error::other);
             };

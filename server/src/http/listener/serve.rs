@@ -14,10 +14,12 @@ use std::time::{Duration, Instant};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
-use axum::http::Request;
+use axum::http::{Request, Uri};
+use axum::routing::get;
 use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use meetpoint_acme::{ACME_PROTOCOL, CHALLENGE_PATH};
 use meetpoint_io::frame_queue::limit_unsent_bytes;
 use meetpoint_relay::{ConnectionPermit, RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
 use socket2::SockRef;
@@ -38,6 +40,7 @@ use crate::config::AccessLimits;
 use crate::http::App;
 use crate::http::middleware::plain::PlainHttp;
 use crate::http::middleware::probes;
+use crate::net::challenge_listener;
 use crate::net::gate::Gate;
 
 /// Timeout from accept to the end of the TLS handshake.
@@ -49,7 +52,9 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const MAX_HEAD_BYTES: usize = 48 * 1024;
 const MAX_HEADERS: usize = 100;
 /// The ALPN protocols, the preferred one first. WebSockets start with an HTTP/1.1 request.
-pub(crate) const PROTOCOLS: [&[u8]; 2] = [b"http/1.1", TURN_ALPN];
+pub(crate) const PROTOCOLS: [&[u8]; 5] = [b"http/1.1", b"http/1.0", TURN_ALPN, STUN_ALPN, ACME_PROTOCOL];
+/// The ALPN protocol of STUN without TURN (RFC 7443, section 3).
+pub(crate) const STUN_ALPN: &[u8] = b"stun.nat-discovery";
 
 /// The address that the client connected to, on this server or on the one that forwarded the connection.
 #[derive(Debug, Clone, Copy)]
@@ -94,7 +99,13 @@ impl Listener {
         tls: Arc<rustls::ServerConfig>,
         limits: &AccessLimits,
     ) -> Self {
-        let router = crate::http::router(app.clone());
+        // A proxy or a port mapping may forward port 80 to this listener.
+        let challenges = app.keys.identity.automatic().challenges.clone();
+        let respond =
+            move |uri: Uri| std::future::ready(challenge_listener::respond(&challenges, uri.path()));
+        let router =
+            crate::http::router(app.clone()).route(&format!("{CHALLENGE_PATH}{{token}}"), get(respond));
+
         let handoff = app.raft_group.handoff.clone();
         Self {
             app: app.clone(),
@@ -197,10 +208,17 @@ impl Shared {
             relay.adopt(stream, source, kind).await;
             return Ok(());
         }
-        if !is_proxy && matches!(security, Security::Plain) {
-            self.plain.note(Instant::now(), source.ip());
+        if matches!(&stream, Either::Right(tls) if tls.negotiated().alpn_protocol() == Some(ACME_PROTOCOL)) {
+            // The handshake has completed the validation (RFC 8737, section 3).
+            return Ok(());
         }
+
+        let is_exposed = !is_proxy && matches!(security, Security::Plain);
+        let plain = &self.plain;
         self.serve_http(TimeoutWriter::new(stream), move |request| {
+            if is_exposed && !request.uri().path().starts_with(CHALLENGE_PATH) {
+                plain.note(Instant::now(), source.ip());
+            }
             probes::trim_slash(request);
             request.extensions_mut().insert(ConnectInfo(source));
             request.extensions_mut().insert(arrived_at);
@@ -263,7 +281,12 @@ impl Shared {
                 let mut first = [0];
                 Ok((tcp.peek(&mut first).await? == 1 && first == [STUN_REQUEST]).then_some(StreamKind::Tcp))
             }
-            Either::Right(tls) if tls.negotiated().alpn_protocol().is_none_or(|name| name == TURN_ALPN) => {
+            Either::Right(tls)
+                if tls
+                    .negotiated()
+                    .alpn_protocol()
+                    .is_none_or(|name| name == TURN_ALPN || name == STUN_ALPN) =>
+            {
                 let read = self.stop.run_until_cancelled(timeout(self.head_timeout, tls.fill_buf())).await;
                 let start = read.ok_or(io::ErrorKind::Interrupted)???;
                 Ok((start.first() == Some(&STUN_REQUEST)).then_some(StreamKind::Tls))

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use meetpoint_acme::HostName;
 use meetpoint_io::tls::Validity;
 use meetpoint_proto::seed::Host;
 use rustls::client::verify_server_name;
@@ -50,6 +51,12 @@ pub(super) fn is_for(certificate: &CertificateDer<'_>, host: &Host) -> bool {
     };
     let parsed = ParsedCertificate::try_from(certificate);
     matches!((name, parsed), (Ok(name), Ok(parsed)) if verify_server_name(&parsed, &name).is_ok())
+}
+
+/// Returns the first fully qualified name in the certificate that is not a wildcard.
+pub(super) fn first_name(certificate: &CertificateDer<'_>) -> Option<HostName> {
+    let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
+    parsed.valid_dns_names().filter_map(|name| name.parse::<HostName>().ok()).find(|name| !name.is_label())
 }
 
 #[cfg(test)]

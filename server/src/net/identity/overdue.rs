@@ -1,5 +1,9 @@
 //! Warns the operator about certificates that should have been issued or renewed by now.
 
+use std::time::Duration;
+
+use meetpoint_acme::{CertificateStatus, HostName};
+
 use super::Identity;
 use crate::util::clock::UnixMs;
 
@@ -18,6 +22,12 @@ pub(crate) struct OverdueCertificate {
 }
 
 impl OverdueCertificate {
+    /// Describes an automatic certificate that could not be obtained or renewed.
+    pub(crate) fn of_order(name: &HostName, status: &CertificateStatus) -> Self {
+        let not_after = status.not_after_s.map(|seconds| UnixMs(0).plus(Duration::from_secs(seconds)));
+        Self { name: name.to_string(), not_after, reason: status.error.clone() }
+    }
+
     /// The identity's certificate, if it has ended or ends soon.
     pub(crate) fn of(identity: &Identity, now: UnixMs) -> Option<Self> {
         let (not_after, reason) = identity.expiry(now)?;

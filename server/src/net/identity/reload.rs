@@ -42,7 +42,7 @@ impl Watched {
                 _ => info!("renewed TLS certificate loaded; new connections will use it"),
             }
         }
-        self.identity.warnings(UnixMs::now())
+        self.identity.file_warnings(UnixMs::now())
     }
 }
 

@@ -163,7 +163,7 @@ impl Member {
     }
 
     fn take_status(&self, status: Status, round_trip: Duration) {
-        let Status { version, relayed_bytes, disk_free_bytes, location, .. } = status;
+        let Status { version, relayed_bytes, disk_free_bytes, location, web, acme_names, .. } = status;
         self.update(|report| {
             report.version = version.chars().filter(char::is_ascii_graphic).take(MAX_VERSION_LEN).collect();
             // The figure falls at once and rises slowly, because a request may have waited for another one.
@@ -175,10 +175,12 @@ impl Member {
             report.quota_percent = status.quota_percent.into();
             report.relayed_bytes = relayed_bytes.min(MAX_FIGURE);
             report.disk_free_bytes = disk_free_bytes.map(|bytes| bytes.min(MAX_FIGURE));
+            report.web = web;
             if let Some(Location { region, stun, ips, tcp, tls }) =
                 location.filter(|_| report.cluster.is_none())
             {
                 report.region = region;
+                report.acme_names = acme_names;
                 report.site = Site { stun, relay: RelayAccess { ips, tcp, tls } };
             }
         });

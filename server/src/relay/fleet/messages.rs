@@ -5,6 +5,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use data_encoding::HEXLOWER;
+use meetpoint_acme::HostName;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_relay::AllocationSnapshot;
 use meetpoint_turn::Transport;
@@ -82,6 +83,21 @@ pub(super) struct Status {
     pub(super) disk_free_bytes: Option<u64>,
     /// Only a server's counts.
     pub(super) location: Option<Location>,
+    pub(super) web: WebAccess,
+    /// The names for which the leader should obtain certificates. Ignored for seeds.
+    pub(super) acme_names: Vec<HostName>,
+}
+
+/// How WebRTC clients reach a relay, in addition to the addresses that nodes use.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct WebAccess {
+    /// A host name of the relay that its certificate covers.
+    pub(crate) name: Option<HostName>,
+    /// An additional port for TURN over TCP. Ignored for seeds.
+    pub(crate) tcp: Option<u16>,
+    /// An additional port for TURN over TLS.
+    pub(crate) tls: Option<u16>,
 }
 
 /// A server's region and addresses.

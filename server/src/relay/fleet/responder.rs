@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_acme::HostName;
 use meetpoint_broker::RelayAccess;
 use meetpoint_relay::RelayHandle;
 use meetpoint_turn::{Load, Restrictions, SecretId};
@@ -16,9 +17,10 @@ use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::messages::{Location, PSEUDONYM_LEN, Part, Request, Session, Status};
+use super::messages::{Location, PSEUDONYM_LEN, Part, Request, Session, Status, WebAccess};
 use crate::config::ServeConfig;
 use crate::net::addresses::AddressWatch;
+use crate::net::identity::Identity;
 use crate::relay::ListenAddrs;
 use crate::telemetry::metrics::process::free_bytes;
 use crate::util::page::MAX_LIMIT;
@@ -39,6 +41,11 @@ pub(crate) struct Responder {
     initial_limit: u32,
     listen_addrs: ListenAddrs,
     addresses: AddressWatch,
+    identity: Arc<Identity>,
+    own_names: Vec<HostName>,
+    acme_names: Vec<HostName>,
+    web_tcp: Option<u16>,
+    web_tls: Option<u16>,
 }
 
 /// Answers one link of a home server, about the allocations that were made with its credentials.
@@ -51,6 +58,7 @@ pub(crate) struct GuestResponder {
 impl Responder {
     pub(crate) fn new(
         config: &ServeConfig,
+        identity: &Arc<Identity>,
         relay: &RelayHandle,
         listen_addrs: &ListenAddrs,
         addresses: &AddressWatch,
@@ -62,7 +70,17 @@ impl Responder {
             initial_limit: config.relay.as_ref().map_or(0, |_| config.stun_limits.relay.allocations),
             listen_addrs: listen_addrs.clone(),
             addresses: addresses.clone(),
+            identity: Arc::clone(identity),
+            own_names: config.own_names(),
+            acme_names: config.acme_names(),
+            web_tcp: config.web_port_for_tcp(!listen_addrs.tcp.is_empty()),
+            web_tls: config.web_port_for_tls(!listen_addrs.tls.is_empty()),
         }
+    }
+
+    pub(crate) fn web_access(&self) -> WebAccess {
+        let name = self.own_names.iter().find(|name| self.identity.is_certified(name)).cloned();
+        WebAccess { name, tcp: self.web_tcp, tls: self.web_tls }
     }
 
     pub(crate) fn for_guest(&self, guest: SecretId) -> GuestResponder {
@@ -86,7 +104,14 @@ impl Responder {
         let RelayAccess { ips, tcp, tls } = self.listen_addrs.relay_access(&now);
         let location = Some(Location { region: self.region.clone(), stun, ips, tcp, tls });
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        Status { version, location, max_allocations: self.initial_limit, ..Status::default() }
+        Status {
+            version,
+            location,
+            max_allocations: self.initial_limit,
+            web: self.web_access(),
+            acme_names: self.acme_names.clone(),
+            ..Status::default()
+        }
     }
 
     async fn status(&self) -> Option<Status> {

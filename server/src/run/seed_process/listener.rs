@@ -1,9 +1,9 @@
 //! Accepts and routes connections on the seed's TCP port.
 //!
 //! TLS connections are forwarded to the home server without being decrypted, unless the
-//! `ClientHello` offers the seed link protocol or lists TURN first in ALPN. Plain HTTP is never
-//! forwarded, because the seed would be able to read the traffic. The seed only uses plain HTTP to
-//! serve its health endpoints.
+//! `ClientHello` identifies a seed link, a TURN client or an ACME validation. Plain HTTP is never
+//! forwarded, because the seed would be able to read the traffic. The seed only uses plain HTTP for
+//! its health endpoints and ACME challenges.
 
 use std::convert::Infallible;
 use std::io::{self, Cursor};
@@ -18,6 +18,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use meetpoint_acme::{ACME_PROTOCOL, CHALLENGE_PATH};
 use meetpoint_io::frame_queue::limit_unsent_bytes;
 use meetpoint_proto::seed::HOME_OFFLINE;
 use meetpoint_relay::{ConnectionPermit, HandshakeQueue, RelayHandle, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
@@ -33,12 +34,13 @@ use tokio_rustls::TlsAcceptor;
 use tracing::trace;
 
 use super::home::Home;
-use crate::http::listener::serve::PROTOCOLS;
+use crate::http::listener::serve::{PROTOCOLS, STUN_ALPN};
 use crate::http::listener::write_timeout::TimeoutWriter;
 use crate::lifecycle::controls::Controls;
-use crate::net::identity::IdentityError;
+use crate::net::challenge_listener;
+use crate::net::identity::{Identity, IdentityError};
 use crate::relay::seed_link::messages::send;
-use crate::relay::seed_link::transport::{PROTOCOL, switching_protocols, upgraded};
+use crate::relay::seed_link::transport::{PROTOCOL, is_requested, switching_protocols, upgraded};
 
 /// Timeout for each step before a connection is passed on or upgraded.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,6 +51,14 @@ const NO_LINK_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 80];
 pub(super) struct Listener {
     socket: TcpListener,
     shared: Arc<Shared>,
+}
+
+/// The component that handles a TLS connection.
+enum Destination {
+    Home,
+    Link,
+    Relay,
+    Challenge,
 }
 
 struct Shared {
@@ -111,24 +121,29 @@ impl Shared {
                 http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), health);
             return timeout(OPEN_TIMEOUT, served).await?.map_err(io::Error::other);
         };
-        let offered = offered_protocols(&record).unwrap_or_default();
+
+        let destination = destination(&record, &self.home.homes.identity).unwrap_or(Destination::Home);
         let (reader, writer) = stream.into_split();
         let reader = Cursor::new(record).chain(reader);
-        if offered.iter().any(|name| name == PROTOCOL.as_bytes()) {
-            Box::pin(self.link(tokio::io::join(reader, writer))).await
-        } else if offered.first().is_some_and(|name| name == TURN_ALPN) {
-            let stream =
-                timeout(OPEN_TIMEOUT, self.handshakes.run(self.tls.accept(tokio::io::join(reader, writer))))
-                    .await??;
-            self.relay.adopt(stream, source, StreamKind::Tls).await;
-            Ok(())
-        } else {
-            self.pass_on(source, reader, writer).await
+        match destination {
+            Destination::Home => self.pass_on(source, reader, writer).await,
+            Destination::Link => Box::pin(self.link(tokio::io::join(reader, writer))).await,
+            Destination::Relay | Destination::Challenge => {
+                let handshake = self.handshakes.run(self.tls.accept(tokio::io::join(reader, writer)));
+                let stream = timeout(OPEN_TIMEOUT, handshake).await??;
+                if matches!(destination, Destination::Relay) {
+                    self.relay.adopt(stream, source, StreamKind::Tls).await;
+                }
+                Ok(())
+            }
         }
     }
 
     fn health(&self, request: &Request<Incoming>) -> Response {
         let (status, detail) = match request.uri().path() {
+            path if path.starts_with(CHALLENGE_PATH) => {
+                return challenge_listener::respond(&self.home.homes.identity.automatic().challenges, path);
+            }
             "/healthz" => (StatusCode::OK, "the seed is running"),
             "/readyz" if self.controls.drain().is_on() => {
                 (StatusCode::SERVICE_UNAVAILABLE, "the seed is draining")
@@ -155,6 +170,11 @@ impl Shared {
         let stream = timeout(OPEN_TIMEOUT, self.handshakes.run(self.tls.accept(stream))).await??;
         let upgrade = Mutex::new(None);
         let accept = service_fn(|request: Request<Incoming>| {
+            if !is_requested(request.headers()) {
+                let headers = [("connection", "upgrade, close"), ("upgrade", PROTOCOL)];
+                return std::future::ready(Ok((StatusCode::UPGRADE_REQUIRED, headers).into_response()));
+            }
+
             *upgrade.lock() = Some(hyper::upgrade::on(request));
             std::future::ready(Ok::<_, Infallible>(switching_protocols()))
         });
@@ -206,10 +226,23 @@ async fn first_tls_record(stream: &mut TcpStream) -> io::Result<Option<Vec<u8>>>
     Ok(Some(record))
 }
 
-/// The ALPN protocols that a record offers, if it is a ClientHello.
-fn offered_protocols(mut record: &[u8]) -> Option<Vec<Vec<u8>>> {
+/// Routes a connection by its first record. Returns `None` if that is not a complete `ClientHello`.
+fn destination(mut record: &[u8], identity: &Identity) -> Option<Destination> {
     let mut acceptor = Acceptor::default();
-    acceptor.read_tls(&mut record).ok()?;
+    while !record.is_empty() && acceptor.read_tls(&mut record).ok()? > 0 {}
     let accepted = acceptor.accept().ok()??;
-    Some(accepted.client_hello().alpn()?.map(<[u8]>::to_vec).collect())
+
+    let hello = accepted.client_hello();
+    let offered: Vec<&[u8]> = hello.alpn().into_iter().flatten().collect();
+    let automatic = identity.automatic();
+    Some(match offered[..] {
+        _ if offered.contains(&PROTOCOL.as_bytes()) => Destination::Link,
+        [TURN_ALPN | STUN_ALPN, ..] => Destination::Relay,
+        [ACME_PROTOCOL] if automatic.challenges.tls_response(&hello).is_some() => Destination::Challenge,
+        // Browsers use ALPN for HTTPS, as do nodes and the CLI, but Chromium omits it for TURN.
+        [] if hello.server_name().is_some_and(|name| automatic.certificate(name).is_some()) => {
+            Destination::Relay
+        }
+        _ => Destination::Home,
+    })
 }

@@ -1,6 +1,6 @@
 //! Background tasks that monitor addresses and seeds and remove expired data.
 //!
-//! None of these tasks serve clients.
+//! They also renew certificates. None of them serve nodes or API clients.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,13 +10,15 @@ use meetpoint_io::tasks::Tasks;
 use tokio_util::sync::CancellationToken;
 
 use super::address_notifier::AddressNotifier;
-use super::proxy_check;
 use super::relays::ServerRelays;
 use super::start::{own_seed, registrar};
 use super::upkeep::Upkeep;
+use super::{certificates, proxy_check};
 use crate::config::{SeedTiming, ServeConfig};
 use crate::http::App;
+use crate::net::challenge_listener::ChallengeListener;
 use crate::relay::ListenAddrs;
+use crate::run::acme::Acme;
 use crate::seeds::Verdict;
 use crate::seeds::linker::Linker;
 use crate::seeds::registrar::Registrar;
@@ -27,6 +29,8 @@ use crate::util::clock::UnixMs;
 /// The background tasks, before they are started.
 pub(super) struct Background {
     address_notifier: AddressNotifier,
+    acme: Option<Acme>,
+    challenge_listener: ChallengeListener,
     upkeep: Upkeep,
     relays: ServerRelays,
     verifier: Verifier,
@@ -45,6 +49,8 @@ impl Background {
         verdict: &Verdict,
         listen_addrs: ListenAddrs,
         started: UnixMs,
+        acme: Option<Acme>,
+        challenge_listener: ChallengeListener,
     ) -> Self {
         let service = &app.service;
         let seed_identity = &app.keys.seed_identity;
@@ -58,6 +64,8 @@ impl Background {
                 service: Arc::clone(service),
                 broker: app.broker.clone(),
             },
+            acme,
+            challenge_listener,
             upkeep: Upkeep { app: app.clone(), started, audit_retention: config.audit_retention },
             relays: ServerRelays::new(app),
             linker: Arc::clone(&app.links.linker),
@@ -75,6 +83,12 @@ impl Background {
 
     /// Starts all tasks. They run until `stop`.
     pub(super) fn spawn(self, supervisor: &Tasks, stop: &CancellationToken) {
+        let app = &self.upkeep.app;
+        let challenges = self.challenge_listener.run(app.keys.identity.automatic().challenges.clone());
+        supervisor
+            .spawn_essential("ACME listener", stop.clone().run_until_cancelled_owned(challenges).map(drop));
+        certificates::spawn(self.acme, app, supervisor);
+
         supervisor.spawn_essential("address notifier", self.address_notifier.run(stop.clone()));
         let history = crate::http::api::status::history::sampler::run(self.upkeep.app.clone());
         supervisor.spawn_essential("history", stop.clone().run_until_cancelled_owned(history).map(drop));

@@ -51,7 +51,7 @@ pub(super) fn connect(
         listen_addrs: listen_addrs.clone(),
         addresses: keys.seed_identity.addresses.clone(),
         requests: channels.requests.clone(),
-        responder: Responder::new(config, relay, listen_addrs, &keys.seed_identity.addresses),
+        responder: Responder::new(config, &keys.identity, relay, listen_addrs, &keys.seed_identity.addresses),
         table: Arc::default(),
     };
     let stun = StunServers { channels, sites: Arc::clone(&linker.sites), homes: Arc::clone(&homes.table) };

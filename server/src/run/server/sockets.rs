@@ -10,9 +10,11 @@ use super::{LeaderContext, StartError};
 use crate::addons;
 use crate::config::{ConfigError, ServeConfig};
 use crate::net::addresses::AddressWatch;
+use crate::net::challenge_listener::ChallengeListener;
 use crate::net::identity::Identity;
 use crate::net::listen::{bind_http_of, bind_metrics, shown};
 use crate::relay::{ListenAddrs, RunningTurn, TurnEnds, TurnServer, TurnSockets};
+use crate::run::acme;
 
 /// The bound sockets.
 pub(crate) struct Sockets {
@@ -23,6 +25,7 @@ pub(crate) struct Sockets {
     pub(crate) http_shown: SocketAddr,
     pub(crate) listen_addrs: ListenAddrs,
     pub(crate) turn: Turn,
+    pub(crate) challenges: ChallengeListener,
     pub(crate) addons: addons::Sockets,
     pub(crate) addresses: AddressWatch,
 }
@@ -59,7 +62,13 @@ impl Sockets {
         listen_addrs.missing.extend(missing);
         let http_shown = shown(http_addr, config.listens_by_default.http);
         let addons = addons::Sockets::open(config, leader_context.map(|context| &context.addons))?;
-        Ok(Self { http, http_addr, http_shown, metrics, listen_addrs, turn, addons, addresses })
+
+        let mut challenges = ChallengeListener::default();
+        if leader_context.is_none() {
+            challenges = ChallengeListener::bind(config, addons.public_addrs()[1])?;
+            acme::log_mode(config, addons.terminates_tls());
+        }
+        Ok(Self { http, http_addr, http_shown, metrics, listen_addrs, turn, challenges, addons, addresses })
     }
 
     /// The public address of this server, if the machine does not have it itself.

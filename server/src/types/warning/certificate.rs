@@ -1,4 +1,4 @@
-//! Warnings about the certificate configured with `--tls-cert`.
+//! Warnings about the server's TLS certificate.
 
 use std::fmt;
 use std::time::Duration;
@@ -21,6 +21,15 @@ pub enum CertificateWarning {
     NoChain,
     /// The certificate's files have changed and can't be used, for this reason.
     Unusable(String),
+    /// An automatic certificate could not be obtained or renewed.
+    OrderFailed {
+        /// The host name.
+        name: String,
+        /// The reason why the last order failed.
+        reason: String,
+        /// The remaining lifetime of the current certificate, if there is one.
+        left: Option<Duration>,
+    },
 }
 
 impl CertificateWarning {
@@ -32,6 +41,7 @@ impl CertificateWarning {
             Self::OtherName(_) => "certificate_name",
             Self::NoChain => "certificate_chain",
             Self::Unusable(_) => "certificate_unread",
+            Self::OrderFailed { .. } => "certificate_order",
         }
     }
 }
@@ -70,6 +80,18 @@ impl fmt::Display for CertificateWarning {
                  intermediate certificates will reject it; use a file with the full chain \
                  (fullchain.pem with certbot)",
             ),
+            Self::OrderFailed { name, reason, left } => {
+                let effect = match left {
+                    None => "the self-signed certificate is still in use".to_owned(),
+                    Some(left) if left.is_zero() => "the current certificate has expired".to_owned(),
+                    Some(left) => format!("the current certificate expires in {}", days(*left)),
+                };
+                write!(
+                    f,
+                    "failed to obtain a certificate for {name}, and {effect}: {reason}. The server \
+                     will retry. Validation requires inbound TCP port 443 or 80",
+                )
+            }
             Self::Unusable(reason) => write!(
                 f,
                 "failed to load the updated certificate files, so the previous certificate is still in \

@@ -20,6 +20,7 @@ use utoipa::ToSchema;
 use self::ranking::Rating;
 use crate::http::App;
 use crate::http::middleware::problem::Problem;
+use crate::relay::fleet::WebAccess;
 use crate::seeds::relays::Relay;
 use crate::service::broker_channel::Via;
 use crate::service::{Cluster, DEFAULT_CLUSTER};
@@ -55,10 +56,10 @@ impl Offer {
     fn new(
         relay: Option<&Relay>,
         site: &Site,
-        named_tls: Option<(Host, u16)>,
+        urls: Vec<String>,
         (username, credential): (String, String),
     ) -> Option<Self> {
-        let entry = IceServer { urls: urls(site, named_tls), username, credential };
+        let entry = IceServer { urls, username, credential };
         let is_public = site.relay.ips.iter().any(|ip| addr::is_public(*ip));
         // Browsers refuse an entry without URLs.
         let is_usable = !entry.urls.is_empty() && !site.relay.ips.is_empty();
@@ -121,9 +122,22 @@ fn of_servers(app: &App, via: Option<&Via>, client: &Client<'_>) -> Vec<Offer> {
         stun: app.service.cache().stun_servers(),
         relay: RelayAccess { ips, tcp: ports.tcp, tls: ports.tls },
     };
+    let own_web = app.links.homes.responder.web_access();
+    let certified = app.keys.identity.certified_host();
     let offer = |relay: Option<&Relay>, site: &Site| {
-        let named_tls = app.keys.identity.certified_host().zip(ports.tls);
-        Offer::new(relay, site, named_tls, (client.username.to_owned(), client.password.to_owned()))
+        let reported = relay.map(|relay| &relay.report).filter(|report| report.link_rtt.is_some());
+        let web = reported.map_or(&own_web, |report| &report.web);
+
+        let mut site = site.clone();
+        let mut name = web.name.as_ref().map(|name| Host::Dns(name.to_string()));
+        if name.is_none() && certified.is_some() {
+            // All servers accept the same credentials, so this server can stand in for TLS.
+            name.clone_from(&certified);
+            site.relay.tls = ports.tls;
+        }
+
+        let urls = urls(&site, name, web.tcp, web.tls);
+        Offer::new(relay, &site, urls, (client.username.to_owned(), client.password.to_owned()))
     };
     let is_asked = |relay: &Relay| match via {
         Some(via) => relay.report.id == server_relay_id(Some(via.server)),
@@ -142,16 +156,24 @@ fn of_seeds(app: &App, cluster: &Cluster, client: &Client<'_>) -> Vec<Offer> {
     let offer = |relay: Relay| {
         let credential = app.service.fleet().client_credential(&relay.report, client.username)?;
         let mut site = relay.report.site.clone();
-        // A seed's certificate is self-signed, so browsers refuse it.
-        site.relay.tls = None;
-        Offer::new(Some(&relay), &site, None, credential)
+        let WebAccess { name, tls, .. } = &relay.report.web;
+        let urls = match name {
+            Some(name) => urls(&site, Some(Host::Dns(name.to_string())), None, *tls),
+            None => {
+                // Browsers reject the seed's self-signed certificate.
+                site.relay.tls = None;
+                urls(&site, None, None, None)
+            }
+        };
+        Offer::new(Some(&relay), &site, urls, credential)
     };
     let relays = &app.links.linker.sites.relays;
     cluster.seeds.iter().filter_map(|seed| relays.of_seed(&cluster.name, seed)).filter_map(offer).collect()
 }
 
-/// `named_tls` is the name that the certificate is for, with the TLS port there.
-fn urls(site: &Site, named_tls: Option<(Host, u16)>) -> Vec<String> {
+/// Returns the URLs of a relay. `certified` is the host that its certificate covers, and the ports
+/// are those of [`WebAccess`].
+fn urls(site: &Site, certified: Option<Host>, web_tcp: Option<u16>, web_tls: Option<u16>) -> Vec<String> {
     let address = |server: &StunServer| {
         let listener = server.primary;
         if !listener.ip().is_unspecified() {
@@ -166,9 +188,16 @@ fn urls(site: &Site, named_tls: Option<(Host, u16)>) -> Vec<String> {
     let host = Host::Ip(first.ip());
     let mut urls = vec![format!("stun:{first}")];
     urls.extend(addrs.iter().map(|addr| format!("turn:{addr}?transport=udp")));
-    urls.extend(site.relay.tcp.map(|port| format!("turn:{host}:{port}?transport=tcp")));
-    let tls = named_tls.or_else(|| site.relay.tls.map(|port| (host, port)));
-    urls.extend(tls.map(|(host, port)| format!("turns:{host}:{port}?transport=tcp")));
+
+    // If browsers can use TLS on the HTTPS port, plain TCP there would only add an allocation.
+    let needs_web_tcp = certified.is_none() || site.relay.tcp.is_none();
+    let tcp = site.relay.tcp.into_iter().chain(if needs_web_tcp { web_tcp } else { None });
+    urls.extend(tcp.map(|port| format!("turn:{host}:{port}?transport=tcp")));
+
+    let host = certified.unwrap_or(host);
+    let tls = site.relay.tls.into_iter().chain(web_tls);
+    urls.extend(tls.map(|port| format!("turns:{host}:{port}?transport=tcp")));
+    urls.dedup();
     urls
 }
 
@@ -188,8 +217,12 @@ mod tests {
             "stun:[2001:db8::1]:3478",
             "turn:[2001:db8::1]:3478?transport=udp",
             "turn:[2001:db8::1]:80?transport=tcp",
+            "turns:example.org:5349?transport=tcp",
             "turns:example.org:443?transport=tcp",
         ];
-        assert_eq!(urls(&site, Some((Host::Dns("example.org".to_owned()), 443))), expected);
+        assert_eq!(urls(&site, Some(Host::Dns("example.org".to_owned())), Some(443), Some(443)), expected);
+
+        let self_signed = urls(&site, None, Some(443), Some(443));
+        assert!(self_signed.contains(&"turn:[2001:db8::1]:443?transport=tcp".to_owned()));
     }
 }

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::CertificateStatus;
-use super::acme::{Issued, OrderError};
-use super::renewal::Advice;
-use crate::address::HostName;
+use crate::CertificateStatus;
+use crate::name::HostName;
+use crate::order::{Issued, OrderError};
+use crate::renewal::Advice;
 
 /// The delays after failed orders; the last one is repeated.
 const RETRY_DELAYS_S: [u64; 9] = [10, 60, 300, 900, 2_400, 3_600, 3_600, 7_200, 21_600];
@@ -29,8 +29,8 @@ const WEEK_S: u64 = 7 * 24 * HOUR_S;
 
 /// What is stored about a name.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Record {
-    pub(super) issued: Option<Issued>,
+pub(crate) struct Record {
+    pub(crate) issued: Option<Issued>,
     first_issued_s: Option<u64>,
     tried_s: u64,
     #[serde(default)]
@@ -59,7 +59,7 @@ struct Entry {
     is_ordering: bool,
 }
 
-pub(super) struct Plan {
+pub(crate) struct Plan {
     directory: Option<String>,
     names: BTreeSet<HostName>,
     /// Also has names that are no longer wanted, until their certificates expire: they may come back.
@@ -87,11 +87,11 @@ impl Entry {
 }
 
 impl Plan {
-    pub(super) fn new(directory: Option<String>) -> Self {
+    pub(crate) fn new(directory: Option<String>) -> Self {
         Self { directory, names: BTreeSet::new(), entries: BTreeMap::new(), is_querying: false }
     }
 
-    pub(super) fn restore(&mut self, now_s: u64, name: HostName, mut record: Record) {
+    pub(crate) fn restore(&mut self, now_s: u64, name: HostName, mut record: Record) {
         let attempts = &mut record.attempts;
         if attempts.directory != self.directory {
             *attempts = Attempts::default();
@@ -104,24 +104,31 @@ impl Plan {
     }
 
     /// Sets the wanted names. False if they are the same as before.
-    pub(super) fn set_names(&mut self, names: BTreeSet<HostName>) -> bool {
+    pub(crate) fn set_names(&mut self, names: BTreeSet<HostName>) -> bool {
         for name in &names {
             self.entries.entry(name.clone()).or_default();
         }
         std::mem::replace(&mut self.names, names) != self.names
     }
 
-    pub(super) fn record(&self, name: &HostName) -> Option<&Record> {
+    /// Discards a name's certificate if it has a separate key, so that a new one is ordered.
+    pub(crate) fn require_fixed_key(&mut self, name: &HostName) {
+        if let Some(entry) = self.entries.get_mut(name) {
+            entry.record.issued.take_if(|issued| issued.key.is_some());
+        }
+    }
+
+    pub(crate) fn record(&self, name: &HostName) -> Option<&Record> {
         self.entries.get(name).map(|entry| &entry.record)
     }
 
     /// A name's certificate, if that is from the configured authority.
-    pub(super) fn issued(&self, name: &HostName) -> Option<&Issued> {
+    pub(crate) fn issued(&self, name: &HostName) -> Option<&Issued> {
         self.record(name)?.issued.as_ref().filter(|issued| Some(&issued.directory) == self.directory.as_ref())
     }
 
     /// Begins the next query for renewal information, unless one is running. Returns the name and its chain.
-    pub(super) fn start_query(&mut self, now_s: u64) -> Option<(HostName, String)> {
+    pub(crate) fn start_query(&mut self, now_s: u64) -> Option<(HostName, String)> {
         if self.is_querying {
             return None;
         }
@@ -135,7 +142,7 @@ impl Plan {
     }
 
     /// Ends a query. Advice about a certificate that was replaced meanwhile is ignored.
-    pub(super) fn advised(&mut self, now_s: u64, name: &HostName, chain: &str, advice: Option<Advice>) {
+    pub(crate) fn advised(&mut self, now_s: u64, name: &HostName, chain: &str, advice: Option<Advice>) {
         self.is_querying = false;
         let is_current = self.issued(name).is_some_and(|issued| issued.chain == chain);
         let Some(entry) = self.entries.get_mut(name).filter(|_| is_current) else { return };
@@ -144,7 +151,7 @@ impl Plan {
         entry.advised_s = advice.map(|advice| advice.renewal_s).or(entry.advised_s);
     }
 
-    pub(super) fn status(&self, now_s: u64, name: &HostName) -> CertificateStatus {
+    pub(crate) fn status(&self, now_s: u64, name: &HostName) -> CertificateStatus {
         let entry = self.entries.get(name);
         let not_after_s =
             entry.and_then(|entry| entry.record.issued.as_ref()).map(|issued| issued.not_after_s);
@@ -167,7 +174,7 @@ impl Plan {
     }
 
     /// Whether a name waits for its first order, or that is under way.
-    pub(super) fn is_first_order(&self, name: &HostName) -> bool {
+    pub(crate) fn is_first_order(&self, name: &HostName) -> bool {
         let is_new = |entry: &Entry| entry.record.issued.is_none() && entry.record.attempts.error.is_none();
         self.directory.is_some() && self.names.contains(name) && self.entries.get(name).is_some_and(is_new)
     }
@@ -180,12 +187,12 @@ impl Plan {
         })
     }
 
-    pub(super) fn next_due_s(&self, now_s: u64) -> Option<u64> {
+    pub(crate) fn next_due_s(&self, now_s: u64) -> Option<u64> {
         self.waiting().map(|(due_s, _)| due_s).filter(|due_s| *due_s > now_s).min()
     }
 
     /// Begins the next order that is due, unless `max_at_once` are running. Returns its name, and how often that has failed.
-    pub(super) fn start_next(&mut self, now_s: u64, max_at_once: usize) -> Option<(HostName, usize)> {
+    pub(crate) fn start_next(&mut self, now_s: u64, max_at_once: usize) -> Option<(HostName, usize)> {
         if self.entries.values().filter(|entry| entry.is_ordering).count() >= max_at_once {
             return None;
         }
@@ -212,7 +219,7 @@ impl Plan {
         }
     }
 
-    pub(super) fn succeeded(&mut self, now_s: u64, name: &HostName, issued: Issued) {
+    pub(crate) fn succeeded(&mut self, now_s: u64, name: &HostName, issued: Issued) {
         let Some(entry) = self.entries.get_mut(name) else { return };
         let lifetime_s = issued.not_after_s.saturating_sub(issued.not_before_s);
         let first_issued_s = entry.record.first_issued_s.or(Some(now_s));
@@ -224,7 +231,7 @@ impl Plan {
         };
     }
 
-    pub(super) fn failed(&mut self, now_s: u64, name: &HostName, error: OrderError) {
+    pub(crate) fn failed(&mut self, now_s: u64, name: &HostName, error: OrderError) {
         let Some(entry) = self.entries.get_mut(name) else { return };
         let attempts = &mut entry.record.attempts;
         if let Some(delay_s) = error.retry_after_s {
@@ -241,7 +248,7 @@ impl Plan {
     }
 
     /// Forgets the names that are not wanted and have no valid certificate, and returns them.
-    pub(super) fn take_expired(&mut self, now_s: u64) -> Vec<HostName> {
+    pub(crate) fn take_expired(&mut self, now_s: u64) -> Vec<HostName> {
         let is_expired = |name: &HostName, entry: &mut Entry| {
             let end_s = entry.record.issued.as_ref().map_or(entry.allowed_s(), |issued| issued.not_after_s);
             end_s <= now_s && !entry.is_ordering && !self.names.contains(name)

@@ -1,11 +1,6 @@
-//! The certificates of public names: the operator's own, and those that are ordered by ACME and renewed.
+//! Orders, stores and renews the certificates for a set of host names.
 //!
-//! Only the names given to [`Certificates::set_names`] are ordered, never one that a visitor asks for.
-
-mod acme;
-mod client;
-mod plan;
-mod renewal;
+//! Only configured names are ordered, never a name that a TLS client requests.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -24,14 +19,14 @@ use tokio::sync::{Notify, OnceCell, watch};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
-use crate::address::HostName;
-use acme::{Challenge, Issued, OrderError};
-use plan::{Plan, Record};
+use crate::challenges::{Challenges, is_validation};
+use crate::name::HostName;
+use crate::order::{Issued, Order, OrderError};
+use crate::plan::{Plan, Record};
+use crate::renewal;
 
 /// The default ACME directory.
 pub const LETS_ENCRYPT: &str = instant_acme::LetsEncrypt::Production.url();
-/// The protocol of a TLS-ALPN-01 validation (RFC 8737, section 6.2).
-pub(crate) const ACME_PROTOCOL: &[u8] = b"acme-tls/1";
 /// The name of the ACME account's key in the [`Vault`]. No host name has a space.
 const ACCOUNT_ENTRY: &str = "account key";
 const MAX_ORDERS_AT_ONCE: usize = 4;
@@ -81,8 +76,31 @@ pub struct CertificateSettings {
     pub given: Option<GivenCertificate>,
     /// The name whose given certificate a trusted proxy gets if it sends no server name, as nginx does by default.
     pub default_name: Option<HostName>,
-    /// A name whose certificate has to be for this key, in PEM.
-    pub fixed_key: Option<(HostName, String)>,
+    /// The settings for [`Certificates::set_own_names`].
+    pub own: Option<OwnSettings>,
+    /// The table from which the listeners respond to validations.
+    pub challenges: Challenges,
+}
+
+/// Sends a name and its key authorization to the other servers that a validation may reach.
+pub type ShareChallenge = Box<dyn Fn(&HostName, &str) -> BoxFuture<'static, ()> + Send + Sync>;
+
+/// The settings for the host names of the server itself.
+pub struct OwnSettings {
+    /// The server's private key in PEM format. Nodes pin it, so every certificate must use it.
+    pub key: String,
+    /// Whether the server responds to HTTP-01 challenges.
+    pub has_http: bool,
+    /// Whether to try HTTP-01 before TLS-ALPN-01.
+    pub prefers_http: bool,
+    /// Called before each validation.
+    pub share: Option<ShareChallenge>,
+}
+
+#[derive(Default)]
+struct Names {
+    own: BTreeSet<HostName>,
+    published: BTreeSet<HostName>,
 }
 
 /// The durable place of certificates and keys: texts by name.
@@ -104,7 +122,7 @@ pub struct CertificateStatus {
     pub keeps_failing: bool,
 }
 
-/// The certificates of an ingress.
+/// The certificates of a server, a seed or a publishing node.
 pub struct Certificates {
     settings: CertificateSettings,
     vault: Box<dyn Vault>,
@@ -112,7 +130,7 @@ pub struct Certificates {
     account_key: OnceCell<String>,
     plan: Mutex<Plan>,
     keys: Mutex<HashMap<HostName, Arc<CertifiedKey>>>,
-    challenges: Mutex<HashMap<HostName, Challenge>>,
+    names: Mutex<Names>,
     names_changed: Notify,
     changes: watch::Sender<()>,
 }
@@ -127,34 +145,62 @@ impl Certificates {
     ) -> Arc<Self> {
         let account_key = stored.iter().find(|(name, _)| name == ACCOUNT_ENTRY).map(|(_, key)| key.clone());
         let account_key = OnceCell::new_with(account_key.filter(|key| KeyPair::from_pem(key).is_ok()));
-        let (mut plan, mut keys) = (Plan::new(settings.directory.clone()), HashMap::new());
-        for (name, text) in stored {
-            let (Ok(name), Ok(mut record)) = (name.parse(), serde_json::from_str::<Record>(&text)) else {
-                continue;
-            };
-            let usable =
-                record.issued.as_ref().and_then(|issued| issued.load(fixed_key(&settings, &name)).ok());
+
+        let own_key = settings.own.as_ref().map(|own| own.key.as_str());
+        let mut plan = Plan::new(settings.directory.clone());
+        let mut keys = HashMap::new();
+        for (name, mut record) in records(stored) {
+            let usable = record.issued.as_ref().and_then(|issued| issued.load(own_key).ok());
             record.issued.take_if(|_| usable.is_none());
             keys.extend(usable.map(|key| (name.clone(), key)));
             plan.restore(unix_s(), name, record);
         }
-        let (plan, keys) = (Mutex::new(plan), Mutex::new(keys));
-        let (challenges, names_changed, changes) = Default::default();
-        Arc::new(Self { settings, vault, account_key, plan, keys, challenges, names_changed, changes })
+
+        Arc::new(Self {
+            settings,
+            vault,
+            account_key,
+            plan: Mutex::new(plan),
+            keys: Mutex::new(keys),
+            names: Mutex::default(),
+            names_changed: Notify::new(),
+            changes: watch::Sender::default(),
+        })
     }
 
-    /// Sets the names that need a certificate.
-    pub fn set_names(&self, mut names: BTreeSet<HostName>) {
-        names.retain(|name| fixed_key(&self.settings, name).is_some() || self.given(name).is_none());
-        if self.plan.lock().set_names(names) {
+    /// Sets the published names. Each of their certificates has a separate key.
+    pub fn set_names(&self, mut published: BTreeSet<HostName>) {
+        published.retain(|name| self.given(name).is_none());
+        self.update_names(|names| names.published = published);
+    }
+
+    /// Sets the server's own names. Their certificates use [`OwnSettings::key`].
+    pub fn set_own_names(&self, own: BTreeSet<HostName>) {
+        self.update_names(|names| names.own = own);
+    }
+
+    fn update_names(&self, update: impl FnOnce(&mut Names)) {
+        let mut names = self.names.lock();
+        update(&mut names);
+
+        let mut plan = self.plan.lock();
+        for name in &names.own {
+            plan.require_fixed_key(name);
+        }
+        if plan.set_names(&names.own | &names.published) {
             self.names_changed.notify_one();
         }
+    }
+
+    /// Returns the settings for `name` if it is one of the server's own names.
+    fn own(&self, name: &HostName) -> Option<&OwnSettings> {
+        if self.names.lock().own.contains(name) { self.settings.own.as_ref() } else { None }
     }
 
     /// The state of a name's certificate.
     #[must_use]
     pub fn status(&self, name: &HostName) -> CertificateStatus {
-        if self.given(name).is_some() {
+        if self.own(name).is_none() && self.given(name).is_some() {
             return CertificateStatus { is_ready: true, ..CertificateStatus::default() };
         }
         self.plan.lock().status(unix_s(), name)
@@ -166,10 +212,10 @@ impl Certificates {
         self.changes.subscribe()
     }
 
-    /// The certificate that was ordered for a name.
+    /// Returns all certificates that were obtained from a certificate authority.
     #[must_use]
-    pub fn ordered(&self, name: &HostName) -> Option<Arc<CertifiedKey>> {
-        self.keys.lock().get(name).cloned()
+    pub fn issued(&self) -> HashMap<HostName, Arc<CertifiedKey>> {
+        self.keys.lock().clone()
     }
 
     fn given(&self, name: &HostName) -> Option<Arc<CertifiedKey>> {
@@ -177,16 +223,17 @@ impl Certificates {
     }
 
     /// The certificate for a handshake without a server name.
-    pub(crate) fn unnamed(&self) -> Option<Arc<CertifiedKey>> {
+    #[must_use]
+    pub fn unnamed(&self) -> Option<Arc<CertifiedKey>> {
         self.given(self.settings.default_name.as_ref()?)
     }
 
     fn find(&self, name: &HostName) -> Option<Arc<CertifiedKey>> {
-        self.given(name).or_else(|| self.ordered(name))
+        self.given(name).or_else(|| self.keys.lock().get(name).cloned())
     }
 
     /// Whether there is a certificate for a name. Waits for one whose first order is under way.
-    pub(crate) async fn wait_for(&self, name: &HostName) -> bool {
+    pub async fn wait_for(&self, name: &HostName) -> bool {
         let mut changes = self.changes();
         let ordered = async {
             while self.find(name).is_none() && self.plan.lock().is_first_order(name) {
@@ -198,12 +245,10 @@ impl Certificates {
         self.find(name).is_some()
     }
 
-    /// The answer to an HTTP-01 validation (RFC 8555, section 8.3).
-    pub(crate) fn http_answer(&self, name: &HostName, token: &str) -> Option<String> {
-        match self.challenges.lock().get(name)? {
-            Challenge::Http { token: own, answer } if own == token => Some(answer.clone()),
-            _ => None,
-        }
+    /// Returns the pending challenges.
+    #[must_use]
+    pub fn challenges(&self) -> &Challenges {
+        &self.settings.challenges
     }
 
     /// Orders and renews certificates, and removes expired ones, until it is dropped.
@@ -248,9 +293,16 @@ impl Certificates {
     async fn order(&self, name: HostName, attempt: usize) {
         // The time of the attempt is stored first, so that a server that keeps restarting does not exhaust the authority's limits.
         self.save(name.clone()).await;
-        let by_http = self.settings.has_http && attempt % 2 == 1;
+
+        // Attempts alternate between the challenge types, because either port may be blocked.
+        let is_odd = attempt % 2 == 1;
+        let by_http = match self.own(&name) {
+            Some(own) => own.has_http && is_odd != own.prefers_http,
+            None => self.settings.has_http && is_odd,
+        };
         let issued = timeout(ORDER_TIMEOUT, self.issue(&name, by_http)).await;
-        self.challenges.lock().remove(&name);
+        self.challenges().remove(&name);
+
         match issued
             .unwrap_or_else(|_| Err("timed out waiting for the certificate authority".to_owned().into()))
         {
@@ -273,16 +325,18 @@ impl Certificates {
             saved.map(|()| key).map_err(|error| format!("failed to store the ACME account key: {error}"))
         });
         let replaces = self.plan.lock().issued(name).and_then(|issued| renewal::identifier(&issued.chain));
-        let order = acme::Order {
+        let own = self.own(name);
+        let order = Order {
             directory: self.settings.directory.as_deref().unwrap_or_default(),
             account_key: account_key.await?,
             name,
-            fixed_key: fixed_key(&self.settings, name),
+            fixed_key: own.map(|own| own.key.as_str()),
+            challenges: self.challenges(),
+            share: own.and_then(|own| own.share.as_ref()),
             by_http,
             replaces,
         };
-        let issued =
-            order.place(|challenge| drop(self.challenges.lock().insert(name.clone(), challenge))).await?;
+        let issued = order.place().await?;
         self.keys.lock().insert(name.clone(), issued.load(order.fixed_key)?);
         Ok(issued)
     }
@@ -298,15 +352,12 @@ impl Certificates {
 
 impl ResolvesServerCert for Certificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        if is_validation(&hello) {
+            return self.challenges().tls_response(&hello);
+        }
+
         let Some(name) = hello.server_name() else { return self.unnamed() };
-        let name = name.parse().ok()?;
-        if !hello.alpn().is_some_and(|mut offered| offered.any(|protocol| protocol == ACME_PROTOCOL)) {
-            return self.find(&name);
-        }
-        match self.challenges.lock().get(&name)? {
-            Challenge::Tls(certificate) => Some(Arc::clone(certificate)),
-            Challenge::Http { .. } => None,
-        }
+        self.find(&name.parse().ok()?)
     }
 }
 
@@ -316,10 +367,25 @@ impl std::fmt::Debug for Certificates {
     }
 }
 
-fn fixed_key<'a>(settings: &'a CertificateSettings, name: &HostName) -> Option<&'a str> {
-    settings.fixed_key.as_ref().filter(|(fixed, _)| fixed == name).map(|(_, key)| key.as_str())
+/// Loads the certificates for the server's own key from the entries of a [`Vault`].
+#[must_use]
+pub fn stored_certificates(
+    stored: Vec<(String, String)>,
+    own_key: &str,
+) -> HashMap<HostName, Arc<CertifiedKey>> {
+    let load = |(name, record): (HostName, Record)| {
+        let issued = record.issued.filter(|issued| issued.key.is_none())?;
+        Some((name, issued.load(Some(own_key)).ok()?))
+    };
+    records(stored).filter_map(load).collect()
 }
 
-pub(crate) fn unix_s() -> u64 {
+fn records(stored: Vec<(String, String)>) -> impl Iterator<Item = (HostName, Record)> {
+    stored
+        .into_iter()
+        .filter_map(|(name, text)| Some((name.parse().ok()?, serde_json::from_str(&text).ok()?)))
+}
+
+fn unix_s() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }

@@ -9,16 +9,18 @@ use instant_acme::{
     OrderStatus, Problem, RetryPolicy,
 };
 use meetpoint_io::tls::Validity;
-use rcgen::{CertificateParams, CustomExtension, DistinguishedName, KeyPair};
-use rustls::crypto::ring::{default_provider, sign};
+use rcgen::{CertificateParams, DistinguishedName, KeyPair};
+use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
-use super::client::Client;
-use crate::address::HostName;
+use crate::certificates::ShareChallenge;
+use crate::challenges::Challenges;
+use crate::client::Client;
+use crate::name::HostName;
 
 /// How the authority is asked whether it has validated, and whether it has issued.
 const POLLING: RetryPolicy = RetryPolicy::new()
@@ -26,13 +28,13 @@ const POLLING: RetryPolicy = RetryPolicy::new()
     .backoff(1.5)
     .timeout(Duration::from_secs(90));
 
-pub(super) type Failure = Box<dyn Error + Send + Sync>;
+pub(crate) type Failure = Box<dyn Error + Send + Sync>;
 
 /// The reason why an order has failed.
-pub(super) struct OrderError {
-    pub(super) text: String,
+pub(crate) struct OrderError {
+    pub(crate) text: String,
     /// The delay that the authority has asked for.
-    pub(super) retry_after_s: Option<u64>,
+    pub(crate) retry_after_s: Option<u64>,
 }
 
 impl From<String> for OrderError {
@@ -43,14 +45,14 @@ impl From<String> for OrderError {
 
 /// A certificate from an authority.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Issued {
+pub(crate) struct Issued {
     /// The certificate chain, in PEM.
-    pub(super) chain: String,
+    pub(crate) chain: String,
     /// The private key, in PEM; `None` if it is kept elsewhere.
-    pub(super) key: Option<String>,
-    pub(super) directory: String,
-    pub(super) not_before_s: u64,
-    pub(super) not_after_s: u64,
+    pub(crate) key: Option<String>,
+    pub(crate) directory: String,
+    pub(crate) not_before_s: u64,
+    pub(crate) not_after_s: u64,
 }
 
 impl std::fmt::Debug for Issued {
@@ -60,12 +62,12 @@ impl std::fmt::Debug for Issued {
 }
 
 impl Issued {
-    /// The certificate for TLS. It fails if the certificate is not for `fixed_key`.
-    pub(super) fn load(&self, fixed_key: Option<&str>) -> Result<Arc<CertifiedKey>, String> {
+    /// Loads the certificate. If it was stored without a key, it must match `fixed_key`.
+    pub(crate) fn load(&self, fixed_key: Option<&str>) -> Result<Arc<CertifiedKey>, String> {
         let load = || -> Result<_, Failure> {
             let chain = CertificateDer::pem_slice_iter(self.chain.as_bytes()).collect::<Result<_, _>>()?;
             let key = PrivateKeyDer::from_pem_slice(
-                fixed_key.or(self.key.as_deref()).unwrap_or_default().as_bytes(),
+                self.key.as_deref().or(fixed_key).unwrap_or_default().as_bytes(),
             )?;
             Ok(CertifiedKey::from_der(chain, key, &default_provider())?)
         };
@@ -73,45 +75,41 @@ impl Issued {
     }
 }
 
-/// The ingress's answer to an authority's validation.
-pub(super) enum Challenge {
-    Tls(Arc<CertifiedKey>),
-    Http { token: String, answer: String },
-}
-
-pub(super) struct Order<'a> {
-    pub(super) directory: &'a str,
+pub(crate) struct Order<'a> {
+    pub(crate) directory: &'a str,
     /// The account key, in PEM. The authority finds or creates the account by it.
-    pub(super) account_key: &'a str,
-    pub(super) name: &'a HostName,
-    pub(super) fixed_key: Option<&'a str>,
-    pub(super) by_http: bool,
+    pub(crate) account_key: &'a str,
+    pub(crate) name: &'a HostName,
+    pub(crate) fixed_key: Option<&'a str>,
+    pub(crate) by_http: bool,
+    pub(crate) challenges: &'a Challenges,
+    pub(crate) share: Option<&'a ShareChallenge>,
     /// The certificate that is renewed. Authorities exempt such an order from their limits.
-    pub(super) replaces: Option<CertificateIdentifier<'static>>,
+    pub(crate) replaces: Option<CertificateIdentifier<'static>>,
 }
 
 impl Order<'_> {
-    /// Gets the certificate. `present` makes the ingress answer the validation.
-    pub(super) async fn place(&self, present: impl Fn(Challenge)) -> Result<Issued, OrderError> {
+    /// Obtains the certificate.
+    pub(crate) async fn place(&self) -> Result<Issued, OrderError> {
         let client = Client::new().await.map_err(|error| error.to_string())?;
-        let placed = self.try_place(&client, present).await;
+        let placed = self.try_place(&client).await;
         placed.map_err(|error| OrderError { text: error.to_string(), retry_after_s: client.retry_after_s() })
     }
 
-    async fn try_place(&self, client: &Client, present: impl Fn(Challenge)) -> Result<Issued, Failure> {
+    async fn try_place(&self, client: &Client) -> Result<Issued, Failure> {
         let account_key = PrivatePkcs8KeyDer::from_pem_slice(self.account_key.as_bytes())?;
         let account_key = (Key::from_pkcs8_der(account_key.clone_key())?, account_key.into());
         let builder = Account::builder_with_http(Box::new(client.clone()));
         let (account, _) = builder.create_from_key(account_key, self.directory.to_owned()).await?;
         info!(name = %self.name, account = account.id(), "ordering certificate");
         let mut order = self.begin(&account, client).await?;
-        self.answer_challenges(&mut order, present).await?;
+        self.answer_challenges(&mut order).await?;
         match order.poll_ready(&POLLING).await {
             Ok(OrderStatus::Ready) => {}
             outcome => return Err(self.why_invalid(&mut order, outcome.err()).await.into()),
         }
         let key = self.fixed_key.map_or_else(KeyPair::generate, KeyPair::from_pem)?;
-        order.finalize_csr(self.parameters()?.serialize_request(&key)?.der()).await?;
+        order.finalize_csr(parameters(self.name)?.serialize_request(&key)?.der()).await?;
         let chain = order.poll_certificate(&POLLING).await?;
         let validity = Validity::of(&CertificateDer::from_pem_slice(chain.as_bytes())?);
         let Validity { not_before_s, not_after_s } =
@@ -136,11 +134,7 @@ impl Order<'_> {
         account.new_order(&NewOrder::new(&names)).await
     }
 
-    async fn answer_challenges(
-        &self,
-        order: &mut instant_acme::Order,
-        present: impl Fn(Challenge),
-    ) -> Result<(), Failure> {
+    async fn answer_challenges(&self, order: &mut instant_acme::Order) -> Result<(), Failure> {
         let mut authorizations = order.authorizations();
         while let Some(mut authorization) = authorizations.next().await.transpose()? {
             if authorization.status != AuthorizationStatus::Pending {
@@ -152,13 +146,13 @@ impl Order<'_> {
                 self.port()
             );
             let mut challenge = authorization.challenge(kind).ok_or(missing)?;
-            let answer = challenge.key_authorization();
-            present(match self.by_http {
-                true => {
-                    Challenge::Http { token: challenge.token.clone(), answer: answer.as_str().to_owned() }
-                }
-                false => Challenge::Tls(self.challenge_certificate(answer.digest().as_ref())?),
-            });
+
+            let key_authorization = challenge.key_authorization().as_str().to_owned();
+            self.challenges.insert(self.name.clone(), key_authorization.clone())?;
+            if let Some(share) = self.share {
+                share(self.name, &key_authorization).await;
+            }
+
             match challenge.set_ready().await {
                 // A quick authority reports a failed validation already in this response.
                 Err(instant_acme::Error::Api(problem)) => return Err(self.explain(&problem).into()),
@@ -211,18 +205,10 @@ impl Order<'_> {
     fn port(&self) -> u16 {
         if self.by_http { 80 } else { 443 }
     }
+}
 
-    fn parameters(&self) -> Result<CertificateParams, rcgen::Error> {
-        let mut parameters = CertificateParams::new([self.name.to_string()])?;
-        parameters.distinguished_name = DistinguishedName::new();
-        Ok(parameters)
-    }
-
-    fn challenge_certificate(&self, digest: &[u8]) -> Result<Arc<CertifiedKey>, Failure> {
-        let (key, mut parameters) = (KeyPair::generate()?, self.parameters()?);
-        parameters.custom_extensions = vec![CustomExtension::new_acme_identifier(digest)];
-        let signer = sign::any_ecdsa_type(&PrivatePkcs8KeyDer::from(key.serialize_der()).into())?;
-        // `CertifiedKey::from_der` would refuse the critical extension.
-        Ok(Arc::new(CertifiedKey::new(vec![parameters.self_signed(&key)?.into()], signer)))
-    }
+pub(crate) fn parameters(name: &HostName) -> Result<CertificateParams, rcgen::Error> {
+    let mut parameters = CertificateParams::new([name.to_string()])?;
+    parameters.distinguished_name = DistinguishedName::new();
+    Ok(parameters)
 }

@@ -12,22 +12,22 @@ use yasna::Tag;
 use yasna::models::TaggedDerValue;
 use yasna::tags::TAG_INTEGER;
 
-use super::acme::Failure;
-use super::client::Client;
+use crate::client::Client;
+use crate::order::Failure;
 
 /// The object identifier 2.5.29.35 in DER.
 const AUTHORITY_KEY_IDENTIFIER: [u8; 3] = [0x55, 29, 35];
 
 /// The authority's answer about one certificate.
-pub(super) struct Advice {
+pub(crate) struct Advice {
     /// A random time in the suggested window, in seconds since 1970.
-    pub(super) renewal_s: u64,
+    pub(crate) renewal_s: u64,
     /// The delay until the next query, if the authority names one.
-    pub(super) retry_after_s: Option<u64>,
+    pub(crate) retry_after_s: Option<u64>,
 }
 
 /// Asks about the first certificate of a chain in PEM.
-pub(super) async fn ask(directory: &str, chain: &str) -> Result<Advice, Failure> {
+pub(crate) async fn ask(directory: &str, chain: &str) -> Result<Advice, Failure> {
     let id = identifier(chain).ok_or("the certificate has no authority key identifier")?;
     let client = Client::new().await?;
     let directory: Value = serde_json::from_slice(client.get(directory).await?.body())?;
@@ -55,7 +55,7 @@ fn time_in_window(answer: &Value, random: u64) -> Option<u64> {
 }
 
 /// The identifier of the first certificate of a chain in PEM (RFC 9773, section 4.1; the fields are in RFC 5280, section 4.1).
-pub(super) fn identifier(chain: &str) -> Option<CertificateIdentifier<'static>> {
+pub(crate) fn identifier(chain: &str) -> Option<CertificateIdentifier<'static>> {
     let certificate = CertificateDer::from_pem_slice(chain.as_bytes()).ok()?;
     let signed = sequence(&certificate)?.into_iter().next()?;
     let extensions = sequence(field(&signed, Tag::context(3))?.value())?;

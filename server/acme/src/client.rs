@@ -13,9 +13,9 @@ use instant_acme::{BodyWrapper, BytesResponse, HttpClient};
 use meetpoint_io::dial::Dial;
 use meetpoint_io::http;
 use parking_lot::Mutex;
+use rustls::ClientConfig;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -26,18 +26,15 @@ const USER_AGENT: &str = concat!("meetpoint/", env!("CARGO_PKG_VERSION"));
 
 /// Clones share their state.
 #[derive(Clone)]
-pub(super) struct Client {
+pub(crate) struct Client {
     tls: TlsConnector,
     /// The errors of the ACME library have no headers, so the delay is kept here.
     retry_after: Arc<Mutex<Option<Duration>>>,
 }
 
 impl Client {
-    pub(super) async fn new() -> io::Result<Self> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(
-            tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await?.certs,
-        );
+    pub(crate) async fn new() -> io::Result<Self> {
+        let roots = tokio::task::spawn_blocking(meetpoint_io::tls::native_roots).await?;
         if roots.is_empty() {
             return Err(io::Error::other(
                 "no root certificates found on this machine; install ca-certificates or set SSL_CERT_FILE",
@@ -50,11 +47,11 @@ impl Client {
     }
 
     /// The delay that the authority has asked for at a rate limit or an overload (RFC 8555, section 6.6).
-    pub(super) fn retry_after_s(&self) -> Option<u64> {
+    pub(crate) fn retry_after_s(&self) -> Option<u64> {
         self.retry_after.lock().map(|delay| delay.as_secs())
     }
 
-    pub(super) async fn get(&self, url: &str) -> io::Result<Response<Bytes>> {
+    pub(crate) async fn get(&self, url: &str) -> io::Result<Response<Bytes>> {
         self.send(Request::get(url).body(BodyWrapper::default()).map_err(io::Error::other)?).await
     }
 
