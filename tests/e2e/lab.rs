@@ -2,7 +2,7 @@
 //!
 //! Each test has a lab of its own, and waits most of its time, so that they run well side by side.
 
-mod acme;
+pub(crate) mod acme;
 mod addresses;
 mod admission;
 mod applications;

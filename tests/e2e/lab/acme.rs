@@ -1,5 +1,7 @@
 //! Certificates from Pebble, the test server of Let's Encrypt, and a browser and git as visitors, in the NAT lab.
 
+mod own_name;
+
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,18 +23,18 @@ use crate::common::publishing::{DOMAIN, Site, WEB, assert_has, expect_line, gran
 const UPLOAD_VARIABLE: &str = "MEETPOINT_UPLOAD_MIB";
 /// More than the buffers on the way hold.
 const UPLOAD_MIB: usize = 32;
-const OWN_NAME: &str = "meet.example.test";
+pub(crate) const OWN_NAME: &str = "meet.example.test";
 /// A name of Pebble with addresses of both families.
 const AUTHORITY_NAME: &str = "ca.example.test";
 
 /// Pebble on the server's machine, with a DNS server that leads all names there.
-struct Authority {
+pub(crate) struct Authority {
     folder: tempfile::TempDir,
     _pebble: Process,
     _dns: Process,
 }
 
-fn lab_with(programs: &[&str], test: &str) -> Option<Lab> {
+pub(crate) fn lab_with(programs: &[&str], test: &str) -> Option<Lab> {
     match programs.iter().find(|program| !is_installed(program)) {
         Some(missing) => {
             skip(test, &format!("needs {missing}"));
@@ -44,13 +46,18 @@ fn lab_with(programs: &[&str], test: &str) -> Option<Lab> {
 
 impl Authority {
     /// Starts an authority that validates by TLS at this port, and by HTTP at port 80.
-    fn start(lab: &Lab, tls_port: u16) -> Self {
+    pub(crate) fn start(lab: &Lab, tls_port: u16) -> Self {
+        Self::with_lifetime(lab, tls_port, 90 * 24 * 3600)
+    }
+
+    fn with_lifetime(lab: &Lab, tls_port: u16, lifetime_s: u64) -> Self {
         let (folder, ip) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
         let made = rcgen::generate_simple_self_signed([ip.clone(), AUTHORITY_NAME.to_owned()])
             .expect("a certificate");
         let config = json!({ "pebble": {
             "listenAddress": format!("{ip}:14000"), "managementListenAddress": format!("{ip}:15000"),
             "certificate": "pebble.pem", "privateKey": "pebble.key", "httpPort": 80, "tlsPort": tls_port,
+            "certificateValidityPeriod": lifetime_s,
         }});
         let files = [
             ("pebble.pem", made.cert.pem()),
@@ -85,12 +92,12 @@ impl Authority {
         authority
     }
 
-    fn file(&self, name: &str) -> PathBuf {
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
     /// The program on a host, with this authority and with a hosts file that has the server's name.
-    fn meetpoint(&self, host: &Host) -> Command {
+    pub(crate) fn meetpoint(&self, host: &Host) -> Command {
         let mut command = host.command("unshare");
         command
             .args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#])
@@ -114,7 +121,7 @@ impl Authority {
     }
 
     /// curl on a host that trusts this authority alone.
-    fn curl(&self, host: &Host, url: &str) -> Command {
+    pub(crate) fn curl(&self, host: &Host, url: &str) -> Command {
         let mut curl = host.command("curl");
         curl.args(["--silent", "--show-error", "--include", "--max-time", "30", "--cacert"])
             .arg(self.file("root.pem"));
@@ -123,7 +130,7 @@ impl Authority {
     }
 
     /// Chromium on a host, with this authority among its roots.
-    fn browse(&self, host: &Host, url: &str) -> Process {
+    pub(crate) fn browse(&self, host: &Host, url: &str) -> Process {
         let (profile, database) = (self.file("browser"), self.file("browser/.pki/nssdb"));
         std::fs::create_dir_all(&database).expect("a directory");
         let mut certutil = Command::new("certutil");

@@ -111,8 +111,8 @@ impl Client {
         Self::log_in_over(Wire::udp(server), username, password).await
     }
 
-    /// Asks for the challenge.
-    async fn log_in_over(wire: Wire, username: &str, password: &str) -> Self {
+    /// Like [`Self::with`], over any transport.
+    pub async fn log_in_over(wire: Wire, username: &str, password: &str) -> Self {
         let (username, key) = (username.to_owned(), IntegrityKey::new(IntegrityKind::Sha1, b""));
         let mut client = Self { wire, username, key, realm: vec![], nonce: vec![], next_id: 0 };
         let mut writer = client.writer(Class::Request, ALLOCATE);
