@@ -8,9 +8,8 @@ use std::time::{Duration, SystemTime};
 use flate2::Compression;
 use flate2::read::GzEncoder;
 use hyper::Uri;
-use meetpoint::{ServerUrl, open_private_stream, open_stream};
-use meetpoint_io::ByteStream;
-use meetpoint_io::dial::Dial;
+use meetpoint::{ServerUrl, open_private_stream};
+use meetpoint_io::dial::{Dial, HttpConnection};
 use meetpoint_io::http::{self, Method, Request, StatusCode};
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
@@ -119,11 +118,13 @@ impl Collector {
 
     /// Makes one request. Returns the status, and the wait that the collector asks for.
     async fn exchange(&self, request: &Request, is_sealed: bool) -> Result<(StatusCode, Duration), String> {
-        let mut stream = self.endpoint.connect(is_sealed).await?;
+        let HttpConnection { mut stream, forwarder } = self.endpoint.connect(is_sealed).await?;
         if let Some(config) = &self.tls {
             stream = tls::handshake(config, &self.endpoint.host, stream).await?;
         }
-        let response = http::send(stream, request).await.map_err(|error| {
+
+        let request = request.clone().via(forwarder.as_ref());
+        let response = http::send(stream, &request).await.map_err(|error| {
             format!(
                 "request to {} failed: {error}; check that this is the collector's HTTP port",
                 self.endpoint.tcp.authority()
@@ -135,18 +136,14 @@ impl Collector {
 
 impl Endpoint {
     /// Connects by TCP. A sealed node reaches a collector only in the private network.
-    async fn connect(&self, is_sealed: bool) -> Result<Box<dyn ByteStream>, String> {
-        let opened = if is_sealed {
-            open_private_stream(&self.tcp).await
-        } else if self.is_tls {
-            // The SDK would choose the proxy for plain HTTP.
-            let connected = Dial::new(&self.host, self.port).connect(true).await;
-            let failed = |error| format!("failed to connect to {}: {error}", self.tcp.authority());
-            return connected.map(|connection| connection.stream).map_err(failed);
-        } else {
-            open_stream(&self.tcp, None, true).await
-        };
-        Ok(Box::new(opened.map_err(|error| error.to_string())?))
+    async fn connect(&self, is_sealed: bool) -> Result<HttpConnection, String> {
+        if is_sealed {
+            let stream = open_private_stream(&self.tcp).await.map_err(|error| error.to_string())?;
+            return Ok(HttpConnection { stream: Box::new(stream), forwarder: None });
+        }
+
+        let connected = Dial::new(&self.host, self.port).connect_http(self.is_tls).await;
+        connected.map_err(|error| format!("failed to connect to {}: {error}", self.tcp.authority()))
     }
 }
 

@@ -90,6 +90,14 @@ pub struct Connection {
     pub remote: Option<SocketAddr>,
 }
 
+/// An open connection for HTTP requests.
+pub struct HttpConnection {
+    /// The bytes to and from the host, or to and from `forwarder`.
+    pub stream: Box<dyn ByteStream>,
+    /// The proxy that forwards each request. Pass it to [`Request::via`](crate::http::Request::via).
+    pub forwarder: Option<Proxy>,
+}
+
 /// An outbound connection that has not been opened yet.
 #[derive(Clone, Copy)]
 #[must_use]
@@ -164,6 +172,29 @@ impl<'a> Dial<'a> {
             },
         };
         outcome.map_err(DialError::Proxy)
+    }
+
+    /// Like [`connect`](Self::connect), for HTTP requests that do not upgrade the connection.
+    ///
+    /// Many proxies allow tunnels only to port 443, but forward plain HTTP requests. Forwarding is
+    /// the last resort, because the proxy's errors then look like the host's responses, and a
+    /// direct connection could not be tried without the risk of sending a request twice.
+    ///
+    /// # Errors
+    /// See [`DialError`].
+    pub async fn connect_http(self, is_tls: bool) -> Result<HttpConnection, DialError> {
+        let rejection = match self.connect(is_tls).await {
+            Ok(connection) => return Ok(HttpConnection { stream: connection.stream, forwarder: None }),
+            Err(DialError::Proxy(error)) if !is_tls && error.kind() == io::ErrorKind::Unsupported => error,
+            Err(error) => return Err(error),
+        };
+        let Ok(Some(proxy)) = self.gate.proxy_for(self.host, is_tls) else {
+            return Err(DialError::Proxy(rejection));
+        };
+
+        let connecting = async { Ok(Dial::through(self.gate, &proxy.host, proxy.port).direct().await?) };
+        let stream = proxy.with_timeout(proxy.open(connecting)).await.map_err(DialError::Proxy)?;
+        Ok(HttpConnection { stream, forwarder: Some(proxy) })
     }
 
     /// Connects without a proxy.

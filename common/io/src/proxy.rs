@@ -1,7 +1,7 @@
 //! Support for outbound connections through a proxy.
 //!
-//! This module selects a proxy based on environment variables, following the same rules as curl,
-//! and opens a tunnel through that proxy.
+//! This module selects a proxy based on the conventional environment variables, and opens a tunnel
+//! through that proxy.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,13 +11,21 @@ use std::{fmt, io};
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 
+mod connect;
 #[cfg(test)]
 mod tests;
 mod tunnel;
 
-/// `HTTP_PROXY` is missing, as in curl: a CGI program gets it from a request's header.
-const VARIABLES: [&str; 7] =
-    ["https_proxy", "HTTPS_PROXY", "http_proxy", "all_proxy", "ALL_PROXY", "no_proxy", "NO_PROXY"];
+const VARIABLES: [&str; 8] = [
+    "https_proxy",
+    "HTTPS_PROXY",
+    "http_proxy",
+    "HTTP_PROXY",
+    "all_proxy",
+    "ALL_PROXY",
+    "no_proxy",
+    "NO_PROXY",
+];
 /// The port of a proxy whose URL has none, as in curl.
 const DEFAULT_PORT: u16 = 1080;
 const DEFAULT_HTTPS_PORT: u16 = 443;
@@ -32,12 +40,29 @@ impl Variables {
     /// The variables of this process, or the [stored](Self::use_by_default) ones if it has none.
     #[must_use]
     pub fn of_process() -> Self {
-        let read =
-            |name: &str| Some((name.to_owned(), std::env::var(name).ok().filter(|value| !value.is_empty())?));
-        // `collect` would link a sort.
+        let own = Self::read(|name| std::env::var(name).ok());
+        match STORED.get() {
+            Some(stored) if own.0.is_empty() => stored.clone(),
+            _ => own,
+        }
+    }
+
+    fn read(environment: impl Fn(&str) -> Option<String>) -> Self {
+        // In a CGI program, `HTTP_PROXY` holds the `Proxy` header of an untrusted request. Variable
+        // names are case-insensitive on Windows, so `http_proxy` does too.
+        let is_cgi = environment("REQUEST_METHOD").is_some();
+        let is_header = |name| is_cgi && (name == "HTTP_PROXY" || (cfg!(windows) && name == "http_proxy"));
+
         let mut set = BTreeMap::new();
-        set.extend(VARIABLES.into_iter().filter_map(read));
-        STORED.get().filter(|_| set.is_empty()).cloned().unwrap_or(Self(set))
+        for name in VARIABLES {
+            if let Some(value) = environment(name)
+                && !value.is_empty()
+                && !is_header(name)
+            {
+                set.insert(name.to_owned(), value);
+            }
+        }
+        Self(set)
     }
 
     /// Sets these variables as the default for a process that has none, such as a service. Only the first
@@ -56,7 +81,11 @@ impl Variables {
         if is_listed("localhost 127.0.0.0/8 ::1", host) || is_listed(exceptions, host) {
             return Ok(None);
         }
-        let of_scheme = if is_tls { first(&["https_proxy", "HTTPS_PROXY"]) } else { first(&["http_proxy"]) };
+        let of_scheme = if is_tls {
+            first(&["https_proxy", "HTTPS_PROXY"])
+        } else {
+            first(&["http_proxy", "HTTP_PROXY"])
+        };
         let Some((name, url)) = of_scheme.or_else(|| first(&["all_proxy", "ALL_PROXY"])) else {
             return Ok(None);
         };
@@ -133,8 +162,10 @@ impl FromStr for Proxy {
         let (login, address) = rest.rsplit_once('@').unwrap_or(("", rest));
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let login = (!login.is_empty()).then(|| [user, password].map(percent_decode));
-        let authority: http::uri::Authority =
-            address.trim_end_matches('/').parse().map_err(|_| InvalidProxy)?;
+
+        // A path has no meaning for a proxy, so it is ignored, as in curl.
+        let address = address.split(['/', '?', '#']).next().unwrap_or_default();
+        let authority: http::uri::Authority = address.parse().map_err(|_| InvalidProxy)?;
         let host = authority.host();
         let port = if authority == *host { Some(default_port) } else { authority.port_u16() };
         let port = port.filter(|_| !host.is_empty()).ok_or(InvalidProxy)?;

@@ -50,6 +50,10 @@ async fn proxy(status: u16, requires_proxy: bool) -> Recording {
         }
         let response = format!("HTTP/1.1 {status} X\r\n\r\n{}", head.lines().next().unwrap());
         stream.write_all(response.as_bytes()).await.unwrap();
+        drop(stream);
+
+        // The client may connect again to have a request forwarded.
+        let _second = listener.accept().await;
     });
     Recording { proxy, requires_proxy, opened: Mutex::default() }
 }
@@ -83,4 +87,15 @@ async fn a_failed_proxy_is_bypassed_unless_it_is_required() {
         "{text}"
     );
     assert_eq!(*gate.opened.lock().unwrap(), [gate.proxy]);
+}
+
+#[tokio::test]
+async fn only_plain_http_is_forwarded_when_tunnels_are_not_allowed() {
+    for (status, is_tls, is_forwarded) in
+        [(200, false, Some(false)), (403, false, Some(true)), (403, true, None), (407, false, None)]
+    {
+        let gate = proxy(status, false).await;
+        let connection = Dial::through(&gate, "hook.test", 80).connect_http(is_tls).await.ok();
+        assert_eq!(connection.map(|connection| connection.forwarder.is_some()), is_forwarded, "{status}");
+    }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Bytes, Error, Method};
+use crate::proxy::Proxy;
 
 /// An HTTP/1 request. Headers are sent in the order and spelling given, because some routers depend on both.
 #[derive(Clone)]
@@ -49,6 +50,19 @@ impl Request {
         self.body = body.into();
         let len = self.body.len();
         self.header("Content-Length", len)
+    }
+
+    /// Addresses a plain HTTP request to the proxy that forwards it, if there is one (RFC 9112,
+    /// section 3.2.2).
+    pub fn via(mut self, forwarder: Option<&Proxy>) -> Self {
+        let Some(proxy) = forwarder else { return self };
+
+        // `Host` is always the first header.
+        self.target = format!("http://{}{}", self.headers[0].1, self.target);
+        match proxy.authorization() {
+            Some(value) => self.header("Proxy-Authorization", value),
+            None => self,
+        }
     }
 
     pub(super) fn method(&self) -> &Method {

@@ -1,4 +1,4 @@
-//! Proxy handshakes for HTTP CONNECT (RFC 9110, section 9.3.6) and SOCKS5 (RFC 1928 and RFC 1929).
+//! Opens tunnels through a proxy, and implements the SOCKS5 handshake (RFC 1928 and RFC 1929).
 //!
 //! Host names are resolved by the proxy.
 
@@ -7,7 +7,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use data_encoding::BASE64;
 use rustls::ClientConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::ServerName;
@@ -18,9 +17,9 @@ use tokio_rustls::TlsConnector;
 use super::{Proxy, Scheme, authority};
 use crate::{ByteStream, tls};
 
-/// The limit on connecting to the proxy and its handshake together.
-const TUNNEL_TIMEOUT: Duration = Duration::from_secs(7);
-const MAX_HEAD_LEN: usize = 16 << 10;
+/// The limit on connecting to the proxy and its handshake together. Most callers give up after 10
+/// seconds. This limit is slightly shorter, so that the error identifies the proxy as the cause.
+const TUNNEL_TIMEOUT: Duration = Duration::from_secs(9);
 
 const SOCKS_VERSION: u8 = 5;
 const SOCKS_NO_LOGIN: u8 = 0;
@@ -35,20 +34,16 @@ impl Proxy {
     /// Opens a tunnel to a host. `connecting` makes the connection to the proxy.
     ///
     /// # Errors
-    /// The text names the proxy, the cause and the remedy.
+    /// The text names the proxy, the cause and the remedy. The kind is `Unsupported` if an HTTP
+    /// proxy does not allow this tunnel.
     pub(crate) async fn tunnel<S: ByteStream + 'static>(
         &self,
         connecting: impl Future<Output = io::Result<S>>,
         host: &str,
         port: u16,
     ) -> io::Result<Box<dyn ByteStream>> {
-        let opening = async {
-            let unreached =
-                |error| io::Error::other(format!("{error}; check that the proxy is running at that address"));
-            let mut stream: Box<dyn ByteStream> = Box::new(connecting.await.map_err(unreached)?);
-            if self.scheme == Scheme::Https {
-                stream = Box::pin(self.secure(stream)).await?;
-            }
+        self.with_timeout(async {
+            let mut stream = self.open(connecting).await?;
             match self.scheme {
                 Scheme::Socks5 => self.socks(&mut stream, host, port).await?,
                 Scheme::Http | Scheme::Https => {
@@ -56,7 +51,26 @@ impl Proxy {
                 }
             }
             Ok(stream)
-        };
+        })
+        .await
+    }
+
+    /// Opens a connection to the proxy itself, with TLS if its URL requires that.
+    pub(crate) async fn open<S: ByteStream + 'static>(
+        &self,
+        connecting: impl Future<Output = io::Result<S>>,
+    ) -> io::Result<Box<dyn ByteStream>> {
+        let unreached =
+            |error| io::Error::other(format!("{error}; check that the proxy is running at that address"));
+        let stream: Box<dyn ByteStream> = Box::new(connecting.await.map_err(unreached)?);
+        if self.scheme == Scheme::Https { Box::pin(self.secure(stream)).await } else { Ok(stream) }
+    }
+
+    /// Limits the duration of a handshake, and adds the proxy's address to its errors.
+    pub(crate) async fn with_timeout<T>(
+        &self,
+        opening: impl Future<Output = io::Result<T>>,
+    ) -> io::Result<T> {
         let silent = |_| {
             Err(io::Error::other(format!(
                 "timed out after {TUNNEL_TIMEOUT:?}; check the proxy's address and that the proxy can reach \
@@ -64,7 +78,7 @@ impl Proxy {
             )))
         };
         let opened = timeout(TUNNEL_TIMEOUT, opening).await.unwrap_or_else(silent);
-        opened.map_err(|error| io::Error::other(format!("proxy {self}: {error}")))
+        opened.map_err(|error| io::Error::new(error.kind(), format!("proxy {self}: {error}")))
     }
 
     async fn secure(&self, stream: Box<dyn ByteStream>) -> io::Result<Box<dyn ByteStream>> {
@@ -81,35 +95,6 @@ impl Proxy {
             ))
         };
         Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(failed)?))
-    }
-
-    async fn http_connect(
-        &self,
-        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-        target: &str,
-    ) -> io::Result<()> {
-        if !target.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(io::Error::other("invalid host name"));
-        }
-        let header = |login: &[Vec<u8>; 2]| {
-            format!("Proxy-Authorization: Basic {}\r\n", BASE64.encode(&login.join(&b':')))
-        };
-        let login = self.login.as_ref().map(header).unwrap_or_default();
-        let request =
-            format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\nUser-Agent: meetpoint\r\n{login}\r\n");
-        stream.write_all(request.as_bytes()).await?;
-        Err(io::Error::other(match read_status(stream).await? {
-            200..300 => return Ok(()),
-            401 | 407 => return Err(self.login_refused()),
-            status @ 400..500 => {
-                format!(
-                    "tunnel to {target} was rejected with HTTP {status}; many proxies only allow port 443"
-                )
-            }
-            status => format!(
-                "failed to reach {target} (HTTP {status}); check that the server is running at that address"
-            ),
-        }))
     }
 
     async fn socks(
@@ -163,7 +148,7 @@ impl Proxy {
         }
     }
 
-    fn login_refused(&self) -> io::Error {
+    pub(super) fn login_refused(&self) -> io::Error {
         io::Error::other(match self.login {
             Some(_) => {
                 "authentication failed; check the username and password. If the proxy requires NTLM or \
@@ -172,20 +157,6 @@ impl Proxy {
             None => "authentication required; add USER:PASSWORD@ before the host in the proxy URL",
         })
     }
-}
-
-/// Reads a response's head byte by byte, because what follows belongs to the tunnel.
-async fn read_status(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<u16> {
-    let not_http =
-        || io::Error::other("received an invalid HTTP response; check the scheme of the proxy URL");
-    let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") && !head.ends_with(b"\n\n") {
-        head.push(stream.read_u8().await.ok().filter(|_| head.len() < MAX_HEAD_LEN).ok_or_else(not_http)?);
-    }
-    let head = String::from_utf8_lossy(&head);
-    head.strip_prefix("HTTP/")
-        .and_then(|rest| rest.split_whitespace().nth(1)?.parse().ok())
-        .ok_or_else(not_http)
 }
 
 fn with_len(bytes: &[u8]) -> io::Result<Vec<u8>> {

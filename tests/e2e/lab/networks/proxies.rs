@@ -1,9 +1,13 @@
 //! Offices whose way out is a proxy.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+
 use meetpoint_lab::SERVER_ADDRS;
+use meetpoint_test_support::binary::{Server, meetpoint};
 use meetpoint_test_support::command::{fails, started};
 use meetpoint_test_support::lab::EtcFiles;
-use meetpoint_test_support::networks::{PROXY_PORT, listening};
+use meetpoint_test_support::networks::{PROXY_PORT, listening, without_proxy};
 
 use super::{Rig, prints, url};
 
@@ -97,4 +101,35 @@ fn udp_is_tried_beside_a_proxy_and_a_dead_proxy_is_passed_by() {
     let _proxy = rig.site.tinyproxy(STRICT);
     rig.site.filter("meta l4proto tcp drop");
     prints(&mut ping, "direct;");
+}
+
+#[test]
+fn a_plain_webhook_is_forwarded_by_a_proxy_that_rejects_its_tunnel() {
+    let test = "a_plain_webhook_is_forwarded_by_a_proxy_that_rejects_its_tunnel";
+    let Some(rig) = Rig::new(test, &["tinyproxy"], &[]) else { return };
+    let _proxy = rig.site.tinyproxy(STRICT);
+    rig.site.filter("reject");
+
+    let listener = rig.lab.server().run_in(|| TcpListener::bind("0.0.0.0:81")).unwrap().unwrap();
+    let (sender, requests) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let _ = sender.send(lines.next());
+            let _ = (&stream).write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
+
+            // Closing the socket with unread data would reset the connection.
+            let _ = stream.shutdown(std::net::Shutdown::Write);
+            lines.for_each(drop);
+        }
+    });
+
+    let mut command = without_proxy(rig.site.host.command(meetpoint()));
+    command.env("HTTP_PROXY", rig.site.proxy("http://anna:winter26@"));
+    let hook = format!("http://{}:81/hook", SERVER_ADDRS[0]);
+    let server = Server::start(command, &rig.site.folder.path().join("office"), &["--notify-webhook", &hook]);
+
+    let (_, outcome) = server.operate(&rig.site.host, "POST", "/v1/notifications/test", "");
+    let request = requests.try_recv().ok().flatten().unwrap_or_default();
+    assert!(request.starts_with("POST /hook HTTP/1."), "{request}: {outcome}");
 }

@@ -7,7 +7,9 @@ use std::time::{Duration, SystemTime};
 use data_encoding::BASE64;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use meetpoint_io::ByteStream;
+use meetpoint_io::dial::HttpConnection;
 use meetpoint_io::http::{self, Method, Request, StatusCode};
+use meetpoint_io::proxy::Proxy;
 use meetpoint_proto::url::segment;
 use rustls::pki_types::CertificateDer;
 use serde_json::json;
@@ -30,6 +32,7 @@ const MAX_DISCORD_BYTES: usize = 1990;
 /// A connection for one request.
 pub(in crate::addons::notify::notifier) struct Connection<'a> {
     stream: Box<dyn ByteStream>,
+    forwarder: Option<Proxy>,
     url: &'a Url,
     authorization: Option<&'a str>,
     format: &'a HttpFormat,
@@ -42,19 +45,20 @@ pub(super) async fn connect<'a>(
     roots: &[CertificateDer<'static>],
 ) -> Result<Connection<'a>, Failure> {
     let host = url.host_str().unwrap_or_default();
-    let tcp =
+    let HttpConnection { stream: tcp, forwarder } =
         stream::web(host, url.port_or_known_default().unwrap_or_default(), url.scheme() != "http").await?;
     let stream = match url.scheme() {
         "http" => tcp,
         _ => Box::new(stream::tls(tcp, host, roots).await?),
     };
-    Ok(Connection { stream, url, authorization, format })
+    Ok(Connection { stream, forwarder, url, authorization, format })
 }
 
 impl Connection<'_> {
     pub(super) async fn send(self, notification: &Notification) -> Result<(), Failure> {
         let mut request = request(UnixMs::now(), self.url, self.format, notification)
             .header("User-Agent", concat!("meetpoint/", env!("CARGO_PKG_VERSION")))
+            .via(self.forwarder.as_ref())
             .close();
         if let Some(authorization) = self.authorization {
             request = request.header("Authorization", authorization);
@@ -65,7 +69,10 @@ impl Connection<'_> {
             return Ok(());
         }
         let wait = http::retry_after(&response.headers, SystemTime::now()).unwrap_or_default();
-        let failure = refusal(self.format, response.status, wait);
+        let mut failure = refusal(self.format, response.status, wait);
+        if let Some(proxy) = &self.forwarder {
+            failure.reason = format!("{}; this response may come from the proxy {proxy}", failure.reason);
+        }
         match timeout(BODY_TIMEOUT, response.chunk()).await {
             Ok(Ok(Some(body))) => Err(failure.answer(&String::from_utf8_lossy(&body))),
             _ => Err(failure),
@@ -82,6 +89,7 @@ fn refusal(format: &HttpFormat, status: StatusCode, retry_after: Duration) -> Fa
             Retry::After(retry_after),
         ),
         401 | 403 => (" (check the token or password and its permissions)", Retry::After(retry_after)),
+        407 => (" (check the username and password in the proxy URL)", Retry::After(retry_after)),
         410 => (" (the URL is no longer valid; configure a new one)", Retry::Never),
         404 | 405 => (" (check the URL)", Retry::After(retry_after)),
         400 | 413 | 422 => ("", Retry::Never),
@@ -165,7 +173,9 @@ mod tests {
         far.write_all(format!("HTTP/1.1 {head}\r\nContent-Length: 0\r\n\r\n").as_bytes()).await.unwrap();
         let url = &url.parse().unwrap();
         let outcome =
-            Connection { stream: Box::new(near), url, authorization: None, format }.send(&notification).await;
+            Connection { stream: Box::new(near), forwarder: None, url, authorization: None, format }
+                .send(&notification)
+                .await;
         let mut request = String::new();
         far.read_to_string(&mut request).await.unwrap();
         (serde_json::from_str(request.split_once("\r\n\r\n").unwrap().1).unwrap(), outcome)

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use meetpoint_io::ByteStream;
-use meetpoint_io::dial::Dial;
+use meetpoint_io::dial::{Dial, HttpConnection};
 use meetpoint_io::tls::client_config_trusting;
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
@@ -19,9 +19,8 @@ pub(super) async fn tcp(host: &str, port: u16) -> Result<TcpStream, Failure> {
 }
 
 /// Connects to a web server, through the environment's proxy if there is one.
-pub(super) async fn web(host: &str, port: u16, is_tls: bool) -> Result<Box<dyn ByteStream>, Failure> {
-    let connected = Dial::new(host, port).connect(is_tls).await;
-    connected.map(|connection| connection.stream).map_err(|error| Failure::new(error.to_string()))
+pub(super) async fn web(host: &str, port: u16, is_tls: bool) -> Result<HttpConnection, Failure> {
+    Dial::new(host, port).connect_http(is_tls).await.map_err(|error| Failure::new(error.to_string()))
 }
 
 /// Begins TLS. `roots` are trusted besides the authorities of this machine.
