@@ -10,6 +10,7 @@
 mod action;
 mod attributes;
 mod document;
+mod pattern_index;
 mod rule_set;
 mod rules;
 mod selector;

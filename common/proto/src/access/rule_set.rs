@@ -39,3 +39,13 @@ impl RuleSet {
         self.0.resize(words.max(self.0.len()), 0);
     }
 }
+
+impl FromIterator<usize> for RuleSet {
+    fn from_iter<I: IntoIterator<Item = usize>>(rules: I) -> Self {
+        let mut set = Self::default();
+        for rule in rules {
+            set.insert(rule);
+        }
+        set
+    }
+}

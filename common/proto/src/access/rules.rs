@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::document::{each, parse_action};
+use super::pattern_index::PatternIndex;
 use super::rule_set::RuleSet;
 use super::{Action, Allowed, Attributes, Document, DocumentError, Selector, Test, TestNode};
 
@@ -101,8 +102,10 @@ impl Rules {
                 rules.to.insert(selector, number);
             }
         }
+
+        let patterns = PatternIndex::new(&rules.document.rules);
         for (number, test) in rules.document.tests.iter().enumerate() {
-            rules.run_test(&format!("tests[{number}]"), test)?;
+            rules.run_test(&format!("tests[{number}]"), test, &patterns)?;
         }
         Ok(rules)
     }
@@ -175,7 +178,7 @@ impl Rules {
         rules.into_iter().filter(|rule| self.document.rules[*rule].to.is_none())
     }
 
-    fn run_test(&self, place: &str, test: &Test) -> Result<(), DocumentError> {
+    fn run_test(&self, place: &str, test: &Test, patterns: &PatternIndex<'_>) -> Result<(), DocumentError> {
         if test.allow.is_empty() && test.deny.is_empty() {
             return Err(DocumentError::new(place, "a test must specify `allow` or `deny`"));
         }
@@ -186,16 +189,19 @@ impl Rules {
         };
         let from = subject("from", &test.from)?;
         let rooms: BTreeSet<&String> = test.from.rooms.iter().collect();
-        let rules = match &test.to {
+        let rules: RuleSet = match &test.to {
             Some(to) => {
-                self.between(&from, &subject("to", to)?, to.rooms.iter().any(|room| rooms.contains(room)))
+                let share_room = to.rooms.iter().any(|room| rooms.contains(room));
+                let from = self.matches(&from);
+                let to = self.matches(&subject("to", to)?);
+                self.matching(&from, &to, share_room).collect()
             }
             None => self.at_server(&from).collect(),
         };
         for (field, actions, is_wanted) in [("allow", &test.allow, true), ("deny", &test.deny, false)] {
             if !actions.is_empty() {
                 each(&format!("{place}.{field}"), actions, |text| {
-                    self.expect(&rules, text, test.to.is_some(), is_wanted)
+                    Self::expect(patterns, &rules, text, test.to.is_some(), is_wanted)
                 })?;
             }
         }
@@ -204,8 +210,8 @@ impl Rules {
 
     /// Checks that one of these rules allows an action, or that none does.
     fn expect(
-        &self,
-        rules: &BTreeSet<usize>,
+        patterns: &PatternIndex<'_>,
+        rules: &RuleSet,
         text: &str,
         has_peer: bool,
         is_wanted: bool,
@@ -214,10 +220,12 @@ impl Rules {
         if text.ends_with('*') && (is_wanted || action.is_some()) {
             return Err("wildcards are not allowed in tests, except for a bare * in `deny`".to_owned());
         }
-        match rules
-            .iter()
-            .find(|rule| action.is_none_or(|action| self.document.rules[**rule].allow.contains(action)))
-        {
+
+        let allowing = match action {
+            Some(_) => patterns.first_allowing(text, rules),
+            None => rules.masked(|_| u64::MAX).next(),
+        };
+        match allowing {
             None if is_wanted => Err(format!("no rule allows {text}")),
             Some(rule) if !is_wanted => Err(format!("{text} should be denied, but rules[{rule}] allows it")),
             _ => Ok(()),

@@ -88,3 +88,33 @@ fn each_rule_of_a_long_document_is_found_by_its_number() {
     let peer = node("b", None, &["t0", "t63", "t64", "t199"]);
     assert_eq!(Vec::from_iter(rules.between(&node("a", None, &[]), &peer, false)), [0, 63, 64, 199]);
 }
+
+#[test]
+fn tests_and_access_decisions_agree_on_every_pattern() {
+    let actions = ["connect", "offer:s", "offer:ssh", "offer:sshd", "offer:\u{e9}t\u{e9}", "protocol:ssh"];
+    for pattern in ["*", "offer:*", "offer:ssh*", "offer:\u{e9}*"].into_iter().chain(actions) {
+        for action in actions {
+            let document = json!({
+                "rules": [
+                    {"from": ["tag:other"], "to": ["*"], "allow": ["*"]},
+                    {"from": ["*"], "to": ["*"], "allow": [pattern]},
+                ],
+                "tests": [{"from": {}, "to": {}, "allow": [action]}],
+            });
+            let is_allowed = Allowed(vec![pattern.to_owned()]).contains(Action::parse(action).unwrap());
+            assert_eq!(rules(document).is_ok(), is_allowed, "{pattern} {action}");
+        }
+    }
+}
+
+/// Without an index, this document would require four billion comparisons.
+#[test]
+fn a_large_document_in_which_all_rules_match_all_tests_is_checked() {
+    let actions = |stem: &str| (0..64).map(|n| format!("offer:{stem}{n}")).collect::<Vec<_>>();
+    let rule = json!({"from": ["*"], "to": ["*"], "allow": actions("a")});
+    let mut tests = vec![json!({"from": {}, "to": {}, "deny": actions("b")}); 1000];
+    tests.push(json!({"from": {}, "to": {}, "deny": ["offer:a63"]}));
+
+    let error = rules(json!({"rules": vec![rule; 1000], "tests": tests})).unwrap_err();
+    assert_eq!(error.to_string(), "tests[1000].deny[0]: offer:a63 should be denied, but rules[0] allows it");
+}
