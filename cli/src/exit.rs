@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::process::ExitCode;
 
 use meetpoint::Refusal;
+use meetpoint_proto::shown::is_unprintable;
 use meetpoint_server::StartError;
 use tracing::{Level, enabled, error};
 
@@ -71,7 +72,7 @@ impl Failure {
         // Only the detail tells which names the token allows.
         let detail =
             refusal.detail.as_ref().filter(|_| refusal.code == meetpoint_proto::Code::NameNotAllowed);
-        let reason = detail.unwrap_or(&refusal.hint).replace(char::is_control, " ");
+        let reason = detail.unwrap_or(&refusal.hint).replace(is_unprintable, " ");
         Self::rejected(format!("rejected: {} ({reason})", refusal.code))
     }
 

@@ -3,6 +3,7 @@
 
 use std::fmt::Display;
 
+use meetpoint_proto::shown::printable;
 use meetpoint_proto::url::segment;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -74,7 +75,7 @@ fn print(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> Result<
 
 /// An optional field for people.
 pub(crate) fn or_dash(field: Option<impl Display>) -> String {
-    field.map_or_else(|| "-".to_owned(), |field| field.to_string())
+    field.map_or_else(|| "-".to_owned(), |field| printable(&field.to_string()))
 }
 
 /// A number of bytes for people.

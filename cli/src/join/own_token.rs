@@ -10,6 +10,7 @@ use std::time::Duration;
 use meetpoint_io::http::{self, Method, Request, StatusCode};
 use meetpoint_proto::JoinToken;
 use meetpoint_proto::login::LoginRequest;
+use meetpoint_proto::shown::is_unprintable;
 use meetpoint_proto::url::segment;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
@@ -98,7 +99,7 @@ async fn ask(server: &HomeServer, request: &Request) -> ExchangeOutcome {
 
 fn answer(status: StatusCode, body: &Value) -> ExchangeOutcome {
     // Control characters from the server could manipulate the terminal.
-    let detail = body["detail"].as_str().unwrap_or(status.as_str()).replace(char::is_control, " ");
+    let detail = body["detail"].as_str().unwrap_or(status.as_str()).replace(is_unprintable, " ");
     match body["code"].as_str() {
         None if body["granted"] == true => ExchangeOutcome::Granted,
         Some("approval_pending") => ExchangeOutcome::Pending(detail),

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::iter::once;
 
+use meetpoint_proto::shown::printable;
+
 /// Rows below a header. Each column is as wide as its widest cell.
 pub(crate) struct Table {
     rows: Vec<Vec<String>>,
@@ -52,9 +54,9 @@ impl fmt::Display for LabeledList {
     }
 }
 
-/// The cells come from a server, and control characters could manipulate the terminal.
+/// The cells come from a server, and could otherwise manipulate the terminal or reverse a line.
 fn clean(cell: &str) -> String {
-    cell.replace(char::is_control, "\u{FFFD}")
+    printable(cell)
 }
 
 impl fmt::Display for Table {
@@ -75,6 +77,13 @@ impl fmt::Display for Table {
 #[cfg(test)]
 mod tests {
     use super::Table;
+
+    #[test]
+    fn a_cell_cannot_reverse_its_line() {
+        let mut table = Table::new(&["OWNER"]);
+        table.row(["a\u{202E}b".to_owned()]);
+        assert_eq!(table.to_string(), "OWNER\na\u{FFFD}b\n");
+    }
 
     #[test]
     fn columns_line_up() {

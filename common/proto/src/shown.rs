@@ -1,4 +1,4 @@
-//! Redaction of secrets in error and log messages.
+//! Removal of secrets and unprintable characters from text that is shown to people.
 //!
 //! Users sometimes pass a secret in place of a file path, or include a password in a URL. These
 //! values must not be echoed, because messages end up in logs that other people can read.
@@ -45,9 +45,33 @@ pub fn without_passwords(text: &str) -> Cow<'_, str> {
     format!("{before}://{user}{at}{host}{}", without_passwords(behind)).into()
 }
 
+/// Returns whether a character could alter how the text around it is displayed.
+///
+/// These are control characters, line and paragraph separators, and the characters with Unicode's
+/// `Bidi_Control` property, which can reverse the rest of a line.
+#[must_use]
+pub fn is_unprintable(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{061C}' | '\u{200E}' | '\u{200F}' | '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Replaces each [unprintable](is_unprintable) character in untrusted text with U+FFFD.
+#[must_use]
+pub fn printable(text: &str) -> String {
+    text.replace(is_unprintable, "\u{FFFD}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn direction_controls_are_replaced_but_letters_and_joiners_are_kept() {
+        assert_eq!(printable("\u{1b}\u{202E}\u{2067}\u{200F}\u{2028}"), "\u{FFFD}".repeat(5));
+
+        let name = "Zo\u{EB} \u{5D3}\u{5DF} \u{645}\u{200C}\u{631}";
+        assert_eq!(printable(name), name);
+    }
 
     #[test]
     fn secrets_in_place_of_a_path_are_hidden() {

@@ -493,7 +493,7 @@ impl Refusal {
     /// characters are replaced with U+FFFD.
     #[must_use]
     pub fn detail(mut self, detail: impl std::fmt::Display) -> Self {
-        let clean = |c: char| if c.is_control() { '\u{FFFD}' } else { c };
+        let clean = |c: char| if crate::shown::is_unprintable(c) { '\u{FFFD}' } else { c };
         self.detail = Some(detail.to_string().chars().take(256).map(clean).collect());
         self
     }

@@ -14,6 +14,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use meetpoint_proto::shown::printable;
 use meetpoint_proto::{NodeId, PublicKey};
 use serde_json::{Map, Value, json};
 use sqlx::{Connection, SqliteConnection};
@@ -358,14 +359,7 @@ fn cleaned(detail: Value) -> Value {
 /// Replaces characters that could deceive a reader: control characters, all kinds of line breaks, and those that change
 /// the direction of the text.
 fn fit_to_be_shown(text: &str) -> String {
-    let clean = |c: char| match c {
-        '\u{200E}' | '\u{200F}' | '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}' | '\u{FEFF}' => {
-            '\u{FFFD}'
-        }
-        c if c.is_control() => '\u{FFFD}',
-        c => c,
-    };
-    text.chars().map(clean).collect()
+    printable(text).replace('\u{FEFF}', "\u{FFFD}")
 }
 
 fn bounded(detail: &Value) -> String {

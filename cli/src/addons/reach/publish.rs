@@ -18,6 +18,7 @@ use meetpoint_ingress::{
 };
 use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::name::is_same_name;
+use meetpoint_proto::shown::is_unprintable;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -331,5 +332,5 @@ fn report(server: &str, outcome: Outcome) -> Report {
 
 /// The text comes from the server, and control characters could manipulate the terminal.
 fn printable(text: &str) -> String {
-    text.replace(char::is_control, " ")
+    text.replace(is_unprintable, " ")
 }

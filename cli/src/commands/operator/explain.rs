@@ -1,6 +1,7 @@
 //! Implements `meetpoint explain`, which shows the path between two nodes and the access rules that
 //! apply to them.
 
+use meetpoint_proto::shown::is_unprintable;
 use meetpoint_proto::url::segment;
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -51,7 +52,7 @@ pub(crate) async fn explain(args: ExplainArgs) -> Result<(), Failure> {
         }
         for MatchingRule { index, name, allow } in rules {
             let name =
-                name.map(|name| format!(" ({})", name.replace(char::is_control, " "))).unwrap_or_default();
+                name.map(|name| format!(" ({})", name.replace(is_unprintable, " "))).unwrap_or_default();
             lines.push(format!("rules[{index}]{name} allows {from} to reach {to}: {}", allow.join(", ")));
         }
         whole.insert(field.to_owned(), answer);

@@ -5,6 +5,7 @@ mod drain;
 
 use meetpoint_io::http::Method;
 use meetpoint_proto::seed::Host;
+use meetpoint_proto::shown::is_unprintable;
 use meetpoint_proto::url::segment;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -211,5 +212,5 @@ fn table(seeds: Vec<Seed>) -> String {
 fn notes(seed: &Seed) -> impl Iterator<Item = String> {
     let cause = seed.link_error.iter().map(|error| format!("seed {} is not connected: {error}", seed.name));
     let hint = seed.hint.iter().map(|hint| format!("seed {}: {hint}", seed.name));
-    cause.chain(hint).map(|line| line.replace(char::is_control, " "))
+    cause.chain(hint).map(|line| line.replace(is_unprintable, " "))
 }

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
+use meetpoint_proto::shown::is_unprintable;
 use sha2::{Digest as _, Sha256};
 
 use super::system;
@@ -76,7 +77,7 @@ pub(in crate::addons::reach) fn spell(name: &[u8]) -> String {
 
 /// A name without characters that would disturb a terminal.
 pub(in crate::addons::reach) fn printable(name: &str) -> String {
-    name.chars().map(|c| if c.is_control() { '_' } else { c }).collect()
+    name.chars().map(|c| if is_unprintable(c) { '_' } else { c }).collect()
 }
 
 /// The path of a file until it is complete.

@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 
 use meetpoint_io::date;
+use meetpoint_proto::shown::printable;
 use meetpoint_proto::url::segment;
 use serde::Deserialize;
 
@@ -102,7 +103,7 @@ pub(super) fn line(event: &Event, names: &Names) -> String {
     };
     let line = format!("{at}{}{cluster}", sentence(event, names));
     // Control characters from the server could manipulate the terminal.
-    line.chars().map(|c| if c.is_control() { '\u{FFFD}' } else { c }).collect()
+    printable(&line)
 }
 
 fn sentence(event: &Event, names: &Names) -> String {

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use meetpoint_io::date::{rfc3339, span, utc};
+use meetpoint_proto::shown::is_unprintable;
 use meetpoint_proto::{ClusterName, NodeName};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -224,6 +225,6 @@ fn full_name(cluster: &ClusterName, name: &NodeName) -> String {
 
 /// Another program's words as one short line.
 pub(super) fn quote(text: &str) -> String {
-    let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
+    let words = text.split(|c: char| c.is_whitespace() || is_unprintable(c)).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join(" ").chars().take(MAX_QUOTE_CHARS).collect()
 }
