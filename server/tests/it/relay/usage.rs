@@ -130,3 +130,19 @@ async fn a_page_gets_credentials_by_a_pass_until_its_owner_is_locked_out() {
     assert_eq!(ask().await.json()["code"], "locked_out");
     server.stop().await.unwrap();
 }
+
+#[tokio::test]
+async fn a_period_must_be_a_whole_year_month_or_day() {
+    let (server, _dir) = Running::fresh(&FLAGS).await;
+
+    for path in ["/v1/relay/usage", "/v1/relay/usage.csv"] {
+        let read = async |period: &str| get(&format!("{path}?period={period}")).admin(&server).await;
+        for period in ["", "2027", "2027-01", "2027-12-31", "2028-02-29"] {
+            assert_eq!(read(period).await.status.as_u16(), 200, "{period}");
+        }
+        for period in ["202", "2027-1", "2027-13", "2027-01-1", "2027-02-30", "02/2027", "2027-01-05-1"] {
+            read(period).await.assert_problem(400, "bad_query");
+        }
+    }
+    server.stop().await.unwrap();
+}

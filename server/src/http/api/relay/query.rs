@@ -18,7 +18,10 @@ pub(crate) struct UserPath {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct UsageQuery {
-    /// Return only days that start with this date prefix, such as `2026-11` or `2026-11-22`.
+    /// Return only this year, month or day (UTC), such as `2027`, `2027-01` or `2027-01-05`.
+    #[param(
+        pattern = "^([0-9]{4}(-(0[1-9]|1[0-2])(-(0[1-9]|[12][0-9]))?|-(0[13-9]|1[0-2])-30|-(0[13578]|1[02])-31)?)?$"
+    )]
     pub(super) period: Option<String>,
     /// Return only records for this user.
     pub(super) user: Option<String>,

@@ -8,6 +8,7 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::try_unfold;
+use meetpoint_proto::shown::printable;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -16,7 +17,7 @@ use super::relay;
 use crate::http::App;
 use crate::http::control::right::Right;
 use crate::http::middleware::extract::{PageQuery, Query, Reader};
-use crate::http::middleware::problem::Problem;
+use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::api_tokens::VerifiedToken;
 use crate::service::{Service, ServiceError};
 use crate::store::relay_usage::{UsageFilter, UsageRow};
@@ -56,10 +57,44 @@ pub(crate) struct RelayUsagePage {
     next: Option<String>,
 }
 
-impl From<UsageQuery> for UsageFilter {
-    fn from(query: UsageQuery) -> Self {
-        Self { period: query.period.unwrap_or_default(), user: query.user.unwrap_or_default() }
+impl TryFrom<UsageQuery> for UsageFilter {
+    type Error = Problem;
+
+    fn try_from(query: UsageQuery) -> Result<Self, Problem> {
+        let period = query.period.unwrap_or_default();
+        if !period.is_empty() && !is_period(&period) {
+            let detail = format!(
+                "invalid period `{}`: expected a year, month or day with leading zeros, such as 2027, \
+                 2027-01 or 2027-01-05",
+                printable(&period)
+            );
+            return Err(Problem::new(ProblemCode::BadQuery, detail));
+        }
+
+        Ok(Self { period, user: query.user.unwrap_or_default() })
     }
+}
+
+/// Returns whether the text is `YYYY`, `YYYY-MM` or `YYYY-MM-DD`. The store compares prefixes, so
+/// `2027-1` would select October to December.
+fn is_period(text: &str) -> bool {
+    let mut parts = text.splitn(3, '-');
+    let year = parts.next().unwrap_or_default();
+    let month = parts.next().unwrap_or("01");
+    let day = parts.next().unwrap_or("01");
+    let last_day = match month {
+        "02" => "29",
+        "04" | "06" | "09" | "11" => "30",
+        _ => "31",
+    };
+
+    [(year, "0000", "9999"), (month, "01", "12"), (day, "01", last_day)].into_iter().all(
+        |(part, first, last)| {
+            part.len() == last.len()
+                && part.bytes().all(|byte| byte.is_ascii_digit())
+                && (first..=last).contains(&part)
+        },
+    )
 }
 
 impl From<UsageRow> for RelayUsageView {
@@ -87,7 +122,7 @@ pub(crate) async fn list(
     relay(&app)?;
     let UsagePageQuery { period, user, limit, after } = query;
     let (after, limit) = PageQuery::<String>::new(limit, after).parse::<String>()?;
-    let filter = UsageFilter::from(UsageQuery { period, user });
+    let filter = UsageFilter::try_from(UsageQuery { period, user })?;
     let Page { items, next } = app.service.relay_usage(&filter, &after.unwrap_or_default(), limit).await?;
     Ok(Json(RelayUsagePage { items: items.into_iter().map(RelayUsageView::from).collect(), next }))
 }
@@ -109,7 +144,7 @@ pub(crate) async fn export(
     Query(query): Query<UsageQuery>,
 ) -> Result<Response, Problem> {
     relay(&app)?;
-    let filter = Arc::new(UsageFilter::from(query));
+    let filter = Arc::new(UsageFilter::try_from(query)?);
     let service = Arc::clone(&app.service);
     let pages = try_unfold(Some(String::new()), move |after| {
         csv_page(Arc::clone(&service), Arc::clone(&filter), after)
@@ -137,7 +172,7 @@ async fn csv_page(
 
 /// Quotes a text (RFC 4180), and disarms formulas. In many locales a spreadsheet also begins a cell at each semicolon.
 fn cell(text: &str) -> String {
-    let text = text.replace(char::is_control, "\u{fffd}").replace('"', "\"\"").replace(';', ";'");
+    let text = printable(text).replace('"', "\"\"").replace(';', ";'");
     let guard = if text.starts_with(char::is_alphanumeric) { "" } else { "'" };
     format!("\"{guard}{text}\"")
 }
@@ -153,6 +188,7 @@ mod tests {
             ("=1+1", "'=1+1"),
             (" @a", "' @a"),
             ("a\",=1", "a\"\",=1"),
+            ("a\u{202e}b", "a\u{fffd}b"),
             ("a;=1", "a;'=1"),
             ("a\n=1", "a\u{fffd}=1"),
         ] {
