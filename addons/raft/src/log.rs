@@ -277,9 +277,11 @@ impl Log {
     async fn remove_up_to(&self, upto: LogId) -> io::Result<()> {
         // If a snapshot replaces the log, its last boundaries may never have been committed.
         let kept = if self.entry(upto).await?.is_some() { MAX_BOUNDARIES } else { 0 };
-        self.remove("DELETE FROM boundaries WHERE place NOT IN (SELECT place FROM boundaries ORDER BY place DESC LIMIT ?)", kept.into()).await?;
         self.recent.lock().retain(|place, _| *place > upto.index);
         let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
+        let sql = "DELETE FROM boundaries
+            WHERE place NOT IN (SELECT place FROM boundaries ORDER BY place DESC LIMIT ?)";
+        sqlx::query(sql).bind(kept).execute(&mut *tx).await.map_err(failed)?;
         set(&mut tx, &(PURGED, to_bytes(&upto)?)).await?;
         let covered = sqlx::query("DELETE FROM entries WHERE place <= ?").bind(upto.index.cast_signed());
         covered.execute(&mut *tx).await.map_err(failed)?;
@@ -438,6 +440,22 @@ mod tests {
         stall.rollback().await.expect("the lock is released");
         assert_eq!(log.try_get_log_entries(..).await.expect("all entries").len(), 3);
         flushed.await.expect("a callback").expect("the entry is on disk");
+    }
+
+    /// A trigger interrupts each removal after its first statement, as a crash could.
+    #[tokio::test]
+    async fn an_interrupted_removal_keeps_the_boundaries_of_its_entries() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut log = Log::open(&dir.path().join("log.db")).await.expect("a log");
+        let id = |index| LogId::new(LeaderIdOf::<Types> { term: index, node_id: 1 }, index);
+        log.store((1..=3).map(id).map(EntryOf::<Types>::new_blank).collect()).await.expect("entries");
+        let sql = "CREATE TRIGGER crash BEFORE DELETE ON entries BEGIN SELECT RAISE(ABORT, 'crash'); END";
+        sqlx::query(sql).execute(&log.pool).await.expect("a trigger");
+
+        log.truncate_after(Some(id(1))).await.expect_err("the truncation is interrupted");
+        log.remove_up_to(id(9)).await.expect_err("the purge is interrupted");
+
+        assert_eq!(log.history(id(3)).await.expect("the history").boundaries.len(), 2);
     }
 
     #[tokio::test]
