@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use hyper::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::client::{call, get};
 use crate::running::Running;
@@ -180,4 +180,27 @@ fn shared_refusals_appear_once() {
     let shared = contract["components"]["responses"].as_object().expect("shared ones");
     assert!(shared.len() > 20 && shared.len() == named.len());
     assert!(named.values().all(|uses| *uses > 1), "{named:?}");
+}
+
+#[test]
+fn schemas_state_the_limits_and_choices_of_their_fields() {
+    let contract = contract();
+    let schemas = &contract["components"]["schemas"];
+
+    for (name, body, fits) in [
+        ("NewIssuer", json!({ "jwks": {}, "jwks_url": null }), true),
+        ("NewIssuer", json!({ "jwks": {}, "public_key": "key" }), false),
+        ("NewIssuer", json!({ "jwks_url": null }), false),
+        ("AccessTest", json!({ "from": {}, "allow": ["blocks"], "deny": ["lease:a"] }), true),
+        ("AccessTest", json!({ "from": {}, "allow": [] }), false),
+        ("NewSeedInvitation", json!({ "name": "a", "capacity": u32::MAX }), true),
+        ("NewSeedInvitation", json!({ "name": "a", "capacity": 1_u64 << 32 }), false),
+    ] {
+        assert_eq!(misfit(&contract, &schemas[name], &body).is_none(), fits, "{name}: {body}");
+    }
+
+    for name in ["NewSeedInvitation", "SeedBody", "SeedView"] {
+        assert_eq!(schemas[name]["properties"]["capacity"]["format"], "int64", "{name}");
+    }
+    assert!(schemas["NewSeedInvitation"]["properties"]["name"]["pattern"].is_string());
 }

@@ -33,6 +33,7 @@ fn check(document: &Value, schema: &Value, keyword: &str, rule: &Value, value: &
     match keyword {
         "$ref" => misfit(document, resolve(document, rule), value),
         "allOf" => list().iter().find_map(|part| misfit(document, part, value)),
+        "anyOf" => unless(list().iter().any(|part| misfit(document, part, value).is_none())),
         "oneOf" => {
             let fitting = list().iter().filter(|part| misfit(document, part, value).is_none()).count();
             unless(fitting == 1)

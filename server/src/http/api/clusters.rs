@@ -71,7 +71,7 @@ pub(crate) struct ClusterChange {
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewCluster {
     /// The cluster's name.
-    #[schema(example = "fleet")]
+    #[schema(pattern = "^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$", example = "fleet")]
     name: String,
     /// The network type: `PRIVATE`, `PUBLIC` or `DYNAMIC` (the default). It cannot be changed
     /// later.

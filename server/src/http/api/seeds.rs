@@ -86,6 +86,7 @@ pub(crate) struct SeedView {
     /// The region of the seed's relay.
     region: Option<String>,
     /// The number of allocations at which the seed's relay is considered full, if configured.
+    #[schema(format = Int64)]
     capacity: Option<u32>,
     /// Whether an operator has put the seed into the draining state.
     draining: bool,
@@ -144,7 +145,7 @@ pub(crate) struct SeedBody {
     /// The number of allocations at which the seed's relay is considered full. Omit the field to
     /// keep the current value, or send 0 to clear it.
     #[serde(default, deserialize_with = "number::whole")]
-    #[schema(example = 5000)]
+    #[schema(format = Int64, maximum = 4_294_967_295_u32, example = 5000)]
     capacity: Option<u32>,
 }
 

@@ -128,6 +128,7 @@ pub(crate) struct MessagePoll {
     /// server discards its copies.
     received: u64,
     /// How long to wait for a message if none is pending, in milliseconds. Capped at 20,000.
+    #[schema(format = Int64, maximum = 4_294_967_295_u32)]
     wait_ms: u32,
 }
 

@@ -2,6 +2,7 @@
 //!
 //! The UI is embedded in the binary and does not load any external resources.
 
+mod alternatives;
 mod complete;
 mod path_parameters;
 mod share;
@@ -151,6 +152,7 @@ pub(crate) fn contract_head() -> utoipa::openapi::OpenApi {
 /// Adds scopes, examples and possible problems to each operation.
 pub(crate) fn complete(contract: &mut utoipa::openapi::OpenApi) {
     scopes::describe(contract);
+    alternatives::describe(contract);
     complete::complete(contract);
     share::share(contract);
     drop_unused_tags(contract);

@@ -37,7 +37,7 @@ pub(crate) struct WatchQuery {
     after: Option<String>,
     /// Start by replaying up to this many of the most recent events that match the filters. Ignored
     /// when resuming with `after` or `Last-Event-ID`.
-    #[param(example = 10)]
+    #[param(format = Int64, maximum = 4_294_967_295_u32, example = 10)]
     pub(super) last: Option<u32>,
     /// Close the stream after this many seconds. If omitted, the stream stays open indefinitely.
     #[param(minimum = 1, maximum = 3600, example = 5)]

@@ -32,6 +32,7 @@ struct AccessRule {
     from: Vec<String>,
     /// Selectors for the target peers. Accepts the same values as `from`, plus `same-owner` and
     /// `same-room`. Omit this field to allow actions on the server instead of on peers.
+    #[schema(min_items = 1, max_items = 64)]
     to: Option<Vec<String>>,
     /// The allowed actions. A trailing `*` matches any suffix.
     ///
@@ -43,6 +44,8 @@ struct AccessRule {
 }
 
 /// A test that asserts which actions a hypothetical node is allowed or denied.
+///
+/// At least one of `allow` and `deny` must contain an action.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct AccessTest {
@@ -52,9 +55,11 @@ struct AccessTest {
     to: Option<AccessTestNode>,
     /// Actions that must be allowed.
     #[serde(default)]
+    #[schema(max_items = 64)]
     allow: Vec<String>,
     /// Actions that must be denied. Use `*` to assert that all actions are denied.
     #[serde(default)]
+    #[schema(max_items = 64)]
     deny: Vec<String>,
 }
 
