@@ -1,6 +1,7 @@
 //! Small utilities that do not depend on any other server module.
 
 pub(crate) mod clock;
+pub(crate) mod header_list;
 pub(crate) mod nearest;
 pub(crate) mod page;
 pub(crate) mod random;

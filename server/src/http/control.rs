@@ -85,8 +85,9 @@ pub(super) async fn upgrade(
 ) -> Result<Response, Response> {
     // The same endpoint also serves TURN over WebSocket.
     if turn_socket::is_requested(&headers) {
-        let relay = turn_socket::Destination::of(&app, &headers).await.map_err(Problem::into_response)?;
-        return Ok(turn_socket::open(upgrade.buffered, relay, source));
+        let relay =
+            turn_socket::Destination::of(&app, &headers, source).await.map_err(Problem::into_response)?;
+        return Ok(turn_socket::open(upgrade.buffered, relay));
     }
 
     let response_headers = handshake_headers(&app, source, binding, &headers).await?;

@@ -41,4 +41,5 @@ mod seed_relays;
 mod seeds;
 mod servers;
 mod stun;
+mod upgrades;
 mod visitors;

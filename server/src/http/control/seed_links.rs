@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, Request, State};
+use axum::http::header::{CONNECTION, UPGRADE};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use futures_util::FutureExt as _;
@@ -21,11 +22,11 @@ use crate::http::App;
 use crate::http::listener::arrival::{Arrival, Security};
 use crate::http::listener::handoff::Handoff;
 use crate::http::middleware::extract::Path;
-use crate::http::middleware::problem::Problem;
+use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::relay::seed_link::LinkError;
 use crate::relay::seed_link::homes::{Homes, guest_secret};
 use crate::relay::seed_link::transport::{
-    Transport, path_at_home, path_at_seed, switching_protocols, upgraded,
+    PROTOCOL, Transport, is_requested, path_at_home, path_at_seed, switching_protocols, upgraded,
 };
 use crate::seeds::linker::{AcceptClient, Linker};
 use crate::service::{Foreign, ServiceError};
@@ -87,6 +88,12 @@ fn accept<F>(app: &App, mut request: Request, serve: impl FnOnce(Transport) -> F
 where
     F: Future<Output = Result<(), LinkError>> + Send,
 {
+    if !is_requested(request.headers()) {
+        let headers = [(CONNECTION, "upgrade"), (UPGRADE, PROTOCOL)];
+        let detail = format!("missing `Upgrade: {PROTOCOL}` header; a proxy may have removed it");
+        return (headers, Problem::new(ProblemCode::UpgradeRequired, detail)).into_response();
+    }
+
     let upgrade = hyper::upgrade::on(&mut request);
     let link = async move { serve(upgraded(upgrade).await?).await };
     let link = link.map(|ended| ended.unwrap_or_else(|error| debug!(%error, "seed link closed")));

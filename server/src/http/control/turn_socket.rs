@@ -15,16 +15,15 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::body::Bytes;
-use axum::extract::ws::{Message, WebSocketUpgrade};
+use axum::extract::ws::{CloseFrame, Message, WebSocketUpgrade, close_code};
 use axum::extract::{ConnectInfo, State};
 use axum::http::HeaderMap;
-use axum::http::header::SEC_WEBSOCKET_PROTOCOL;
 use axum::response::Response;
 use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _};
 use meetpoint_io::ByteStream;
 use meetpoint_proto::wire::{MAX_FRAME_BYTES, RELAY_SUBPROTOCOL, SEED_RELAY_HEADER};
 use meetpoint_relay::{RelayHandle, StreamKind};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::time::timeout;
 
 use super::polling_sessions::PollingSessions;
@@ -32,6 +31,7 @@ use crate::http::App;
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::seeds::relay_tunnel::{RelayTunnel, TunnelError};
 use crate::util::clock::UnixMs;
+use crate::util::header_list;
 
 /// The bytes that wait in each direction: one TLS record.
 const BUFFER_BYTES: usize = 16 * 1024;
@@ -39,18 +39,34 @@ const BUFFER_BYTES: usize = 16 * 1024;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The silence after which a client is gone. Nodes send pings, or empty requests.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long sending the WebSocket close frame may take.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The relay to which a client's stream is connected.
+/// An open connection to the relay that serves a client.
 pub(crate) enum Destination {
-    Local(RelayHandle),
+    Local(DuplexStream),
     Seed(RelayTunnel),
 }
 
 impl Destination {
-    /// The relay that a request asks for.
-    pub(crate) async fn of(app: &App, headers: &HeaderMap) -> Result<Self, Problem> {
+    /// Connects to this server's relay. This precedes the HTTP response, so that a client that
+    /// exceeds a limit learns the reason.
+    pub(crate) async fn local(relay: &RelayHandle, source: SocketAddr) -> Result<Self, Problem> {
+        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+        let admission = relay.adopt(far, source, StreamKind::Tcp).await;
+
+        let reason = match admission.await {
+            Ok(Ok(())) => return Ok(Self::Local(near)),
+            Ok(Err(limit)) => format!("{limit}; close unused connections or try again later"),
+            Err(_) => "the relay is shutting down; try again later".to_owned(),
+        };
+        Err(Problem::new(ProblemCode::Overloaded, reason))
+    }
+
+    /// Connects to the relay that a request selects.
+    pub(crate) async fn of(app: &App, headers: &HeaderMap, source: SocketAddr) -> Result<Self, Problem> {
         let Some(login) = headers.get(SEED_RELAY_HEADER) else {
-            return Ok(Self::Local(app.stun.machines.clone()));
+            return Self::local(&app.stun.machines, source).await;
         };
 
         let tunnel = app.links.linker.open_tunnel(UnixMs::now(), login.to_str().unwrap_or_default());
@@ -66,11 +82,11 @@ impl Destination {
 
 /// Whether a request for a WebSocket asks for the relay.
 pub(crate) fn is_requested(headers: &HeaderMap) -> bool {
-    headers.get(SEC_WEBSOCKET_PROTOCOL).is_some_and(|protocol| protocol == RELAY_SUBPROTOCOL)
+    header_list::elements(headers, "sec-websocket-protocol").any(|protocol| protocol == RELAY_SUBPROTOCOL)
 }
 
 /// Opens the WebSocket, and connects it to the relay.
-pub(crate) fn open(upgrade: WebSocketUpgrade, relay: Destination, source: SocketAddr) -> Response {
+pub(crate) fn open(upgrade: WebSocketUpgrade, relay: Destination) -> Response {
     let upgrade = upgrade
         .protocols([RELAY_SUBPROTOCOL])
         .read_buffer_size(BUFFER_BYTES)
@@ -79,14 +95,17 @@ pub(crate) fn open(upgrade: WebSocketUpgrade, relay: Destination, source: Socket
         .max_frame_size(MAX_FRAME_BYTES)
         .max_message_size(MAX_FRAME_BYTES);
     upgrade.on_upgrade(move |socket| async move {
-        let (to_client, from_client) = socket.split();
-        let to_client = to_client.with(|bytes| ready(Ok::<_, axum::Error>(Message::Binary(bytes))));
+        let (mut sink, from_client) = socket.split();
+        let to_client = (&mut sink).with(|bytes| ready(Ok::<_, axum::Error>(Message::Binary(bytes))));
         let from_client =
             from_client.scan((), |(), message| ready(message.ok())).map(|message| match message {
                 Message::Binary(bytes) => bytes,
                 _ => Bytes::new(),
             });
-        serve(relay, source, from_client, to_client).await;
+
+        let Some(reason) = serve(relay, from_client, to_client).await else { return };
+        let frame = CloseFrame { code: close_code::NORMAL, reason: reason.into() };
+        let _ = timeout(CLOSE_TIMEOUT, sink.send(Message::Close(Some(frame)))).await;
     })
 }
 
@@ -97,29 +116,25 @@ pub(crate) async fn open_polled(
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     headers: HeaderMap,
 ) -> Result<String, Problem> {
-    let relay = Destination::of(&app, &headers).await?;
-
     // The session outlives this connection, whose port another client may get.
     let source = SocketAddr::new(source.ip(), 0);
+    let relay = Destination::of(&app, &headers, source).await?;
+
     sessions.open(&app, |from_client, to_client| {
-        let served = serve(relay, source, from_client, to_client);
+        let served = serve(relay, from_client, to_client);
         app.lifecycle.shutdown.clone().run_until_cancelled_owned(served)
     })
 }
 
-/// Copies between a client and the relay until either ends.
+/// Copies between a client and the relay until either closes. Returns the reason to report to the
+/// client, or `None` if the client can no longer be reached.
 async fn serve(
     relay: Destination,
-    source: SocketAddr,
     from_client: impl Stream<Item = Bytes> + Unpin,
     to_client: impl Sink<Bytes> + Unpin,
-) -> Option<()> {
+) -> Option<&'static str> {
     match relay {
-        Destination::Local(relay) => {
-            let (near, far) = tokio::io::duplex(BUFFER_BYTES);
-            relay.adopt(far, source, StreamKind::Tcp).await;
-            copy(near, from_client, to_client).await
-        }
+        Destination::Local(stream) => copy(stream, from_client, to_client).await,
         Destination::Seed(mut tunnel) => copy(&mut tunnel.stream, from_client, to_client).await,
     }
 }
@@ -128,19 +143,26 @@ async fn copy(
     relay: impl ByteStream,
     mut from_client: impl Stream<Item = Bytes> + Unpin,
     mut to_client: impl Sink<Bytes> + Unpin,
-) -> Option<()> {
+) -> Option<&'static str> {
+    const RELAY_CLOSED: &str = "the relay closed the connection";
+
     let (mut from_relay, mut to_relay) = tokio::io::split(relay);
     let upstream = async {
         loop {
-            let bytes = timeout(SILENCE_TIMEOUT, from_client.next()).await.ok()??;
-            to_relay.write_all(&bytes).await.ok()?;
-            to_relay.flush().await.ok()?;
+            let Ok(bytes) = timeout(SILENCE_TIMEOUT, from_client.next()).await else {
+                return Some("idle timeout; send a message or a ping at least once per minute");
+            };
+            if to_relay.write_all(&bytes?).await.is_err() || to_relay.flush().await.is_err() {
+                return Some(RELAY_CLOSED);
+            }
         }
     };
     let downstream = async {
         loop {
             let mut bytes = Vec::with_capacity(BUFFER_BYTES);
-            from_relay.read_buf(&mut bytes).await.ok().filter(|len| *len > 0)?;
+            if let Ok(0) | Err(_) = from_relay.read_buf(&mut bytes).await {
+                return Some(RELAY_CLOSED);
+            }
             timeout(WRITE_TIMEOUT, to_client.send(bytes.into())).await.ok()?.ok()?;
         }
     };

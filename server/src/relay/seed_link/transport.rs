@@ -12,7 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::future::BoxFuture;
 use hyper::header::{CONNECTION, HOST, UPGRADE};
 use hyper::upgrade::{OnUpgrade, Upgraded};
-use hyper::{Request, StatusCode};
+use hyper::{HeaderMap, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use meetpoint_io::ByteStream;
 use meetpoint_io::dial::Dial;
@@ -24,6 +24,7 @@ use tokio::time::timeout;
 use super::LinkError;
 use crate::net::unverified_tls::unverified_connector;
 use crate::types::seed_host::lookup;
+use crate::util::header_list;
 
 /// The value of `Upgrade`. It is also offered by ALPN, by which a seed tells a link from the clients that it passes on.
 pub(crate) const PROTOCOL: &str = "meetpoint-seed/1";
@@ -123,11 +124,20 @@ async fn upgrade(to: &SeedAddr, tcp: impl ByteStream + 'static, path: &str) -> i
                 io::ErrorKind::Unsupported,
                 "the server at this address does not accept seed links for this cluster (404 Not Found)",
             )),
+            StatusCode::UPGRADE_REQUIRED => Err(io::Error::other(
+                "the `Upgrade` header of the link request did not reach the server (426 Upgrade Required); \
+                 configure the reverse proxy to forward it",
+            )),
             status => Err(io::Error::other(format!("link request failed with status {status}"))),
         }
     };
     // The exchange gets the errors of the connection too.
     tokio::join!(exchange, connection.with_upgrades()).0
+}
+
+/// Returns whether the client requested an upgrade to a seed link (RFC 9110, section 7.8).
+pub(crate) fn is_requested(headers: &HeaderMap) -> bool {
+    header_list::elements(headers, "upgrade").any(|protocol| protocol.eq_ignore_ascii_case(PROTOCOL))
 }
 
 /// The response that accepts a request for a link.

@@ -136,7 +136,8 @@ async fn upgrade(
     upgrade: Upgrade,
 ) -> Result<Response, Response> {
     if turn_socket::is_requested(&headers) {
-        return Ok(turn_socket::open(upgrade.buffered, turn_socket::Destination::Local(relay), source));
+        let relay = turn_socket::Destination::local(&relay, source).await.map_err(Problem::into_response)?;
+        return Ok(turn_socket::open(upgrade.buffered, relay));
     }
     let source = addr::unmap(source);
     let verdict = async {
