@@ -81,11 +81,12 @@ pub use addons::{PublicArgs, PublicProxy, PublicSettings};
 pub use config::data_dir::{DataError, give_to_owner_of, is_of_server};
 pub use config::secrets::SecretsError;
 pub use config::{
-    AccessArgs, AccessLimits, ClusterArgs, ConfigError, FORMER_SECRET_FILE, ForeignCluster, GivenToken,
-    Invocation, LayerError, Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin,
-    PortRange, ProgramSources, PublicAddr, QuotaArgs, RaftArgs, RaftSecret, RaftSettings, RegisterWith,
-    RelayAddr, RelayArgs, RelaySettings, Secret, SeedArgs, SeedTiming, ServeArgs, ServeConfig, Setting,
-    StreamAddr, StreamAddrs, TlsArgs, TlsFiles,
+    AccessArgs, AccessLimits, AcmeArgs, ClusterArgs, ConfigError, FORMER_SECRET_FILE, ForeignCluster,
+    GivenToken, Invocation, LayerError, Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN,
+    MIN_ADMIN_TOKEN_LEN, Origin, PortRange, ProgramSources, PublicAddr, QuotaArgs, RaftArgs, RaftSecret,
+    RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelayAuth, RelayAuthArgs, RelaySettings, Secret,
+    SeedArgs, SeedTiming, ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles,
+    TurnsPort,
 };
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
@@ -119,3 +120,7 @@ pub use types::warning::{CapacityWarning, CertificateWarning, Trouble, Warning};
 pub fn openapi_yaml() -> String {
     http::contract()
 }
+
+/// The `tracing` target of the log lines about failed TURN logins. These lines are already rate
+/// limited, and tools such as fail2ban need each of them, so a subscriber must not deduplicate them.
+pub const FAILED_LOGIN_TARGET: &str = "meetpoint_server::failed_login";

@@ -31,6 +31,7 @@ pub(crate) use sockets::{ListenAddrs, TurnSockets};
 /// The STUN and TURN server, before it runs.
 pub(crate) struct TurnServer {
     server: RelayServer,
+    application_secrets: Vec<meetpoint_turn::Secret>,
     addresses: AddressWatch,
 }
 
@@ -94,11 +95,13 @@ impl TurnServer {
         let relay = sockets.listen_addrs().relay_access(&addresses.now());
         let turn = config.relay.as_ref().map(|settings| TurnConfig {
             ports: settings.ports.first..=settings.ports.last,
+            shared_ports: settings.shared_ports.map(|ports| ports.first..=ports.last),
             own_listeners: vec![http],
             allow: settings.allow.clone(),
             deny: settings.deny.clone(),
             in_kernel: settings.in_kernel,
         });
+        let application_secrets = config.relay_auth.load_secrets();
         let config = Config {
             turn,
             http,
@@ -111,7 +114,7 @@ impl TurnServer {
         };
         let (server, channels) = RelayServer::new(sockets.0, config)?;
         let ends = TurnEnds { handle: server.handle(), relay, channels };
-        Ok((Self { server, addresses: addresses.clone() }, ends))
+        Ok((Self { server, application_secrets, addresses: addresses.clone() }, ends))
     }
 }
 
@@ -123,10 +126,12 @@ pub(crate) async fn run(
     soft: CancellationToken,
     hard: CancellationToken,
 ) -> &'static str {
-    let Some(TurnServer { server, addresses }) = turn else {
+    let Some(TurnServer { server, application_secrets, addresses }) = turn else {
         hard.cancelled().await;
         return "STUN server";
     };
+
+    server.handle().set_application_secrets(&application_secrets).await;
     let refusals = refusal_log::run(server.handle());
     tokio::select! {
         ended = server.run(tasks, soft, hard) => match ended {

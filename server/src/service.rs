@@ -58,6 +58,7 @@ use std::time::Duration;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
+use meetpoint_turn::Users;
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tokio_util::task::TaskTracker;
@@ -131,8 +132,8 @@ pub(crate) struct ServiceContext {
     pub(crate) stun: Vec<StunServer>,
     /// Nodes join without a token.
     pub(crate) open_join: bool,
-    /// Clients of the relay may send a hash instead of a static user's name.
-    pub(crate) announces_hashes: bool,
+    /// An empty list with the settings for static users, from [`relay_keys::no_users`].
+    pub(crate) relay_users: Users,
     /// How long an allocation can be refreshed after its credentials have expired.
     pub(crate) credential_grace: Duration,
     /// True while no server leads: this one works on a copy of the registry, and its changes are lost.
@@ -153,12 +154,12 @@ impl Service {
             foreign_kind,
             stun,
             open_join,
-            announces_hashes,
+            relay_users,
             credential_grace,
             is_leaderless,
         } = context;
         relay::establish_secrets(&store, &data, now).await?;
-        let cache = Arc::new(Cache::new(stun, announces_hashes, foreign_kind)?);
+        let cache = Arc::new(Cache::new(stun, relay_users, foreign_kind)?);
         let events = Hub::new();
         let publisher = Publisher {
             cache: Arc::clone(&cache),
@@ -195,6 +196,7 @@ impl Service {
             })
         });
         everything.await?;
+        relay_keys::log_realm(&cache.relay_users());
         Ok(Self {
             store,
             cache,

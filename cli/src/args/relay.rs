@@ -113,7 +113,8 @@ pub(crate) enum SecretsCommand {
     /// Add and print a new secret for signing credentials.
     ///
     /// New credentials are derived from this secret. Older secrets are still accepted until all
-    /// credentials derived from them have expired.
+    /// credentials derived from them have expired. To give an application a secret that does not
+    /// expire, use `meetpoint serve --relay-secret-file` instead.
     Add {
         #[command(flatten)]
         server: ServerArgs,

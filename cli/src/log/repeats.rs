@@ -13,6 +13,7 @@ use std::fmt::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_server::FAILED_LOGIN_TARGET;
 use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber, warn};
@@ -94,7 +95,9 @@ impl<S: Subscriber> Layer<S> for Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let metadata = event.metadata();
         // A more verbose level is greater. The summaries come from this module.
-        if *metadata.level() > Level::WARN || metadata.target() == module_path!() {
+        if *metadata.level() > Level::WARN
+            || [module_path!(), FAILED_LOGIN_TARGET].contains(&metadata.target())
+        {
             return true;
         }
         let mut text = Text::default();

@@ -12,4 +12,6 @@ pub(crate) struct Adopted {
     /// The client's address. The port is 0 if a reverse proxy did not pass it on.
     pub(crate) source: SocketAddr,
     pub(crate) kind: StreamKind,
+    /// Reports whether the connection limits allow this connection.
+    pub(crate) admitted: tokio::sync::oneshot::Sender<std::io::Result<()>>,
 }

@@ -9,7 +9,7 @@ use meetpoint_turn::{Restrictions, Secrets, Users};
 pub struct RelayKeys {
     /// The secrets from which time-limited credentials are derived.
     pub secrets: Secrets,
-    /// The users with static credentials.
+    /// The users with static credentials. Their realm at startup becomes the realm of the server.
     pub users: Users,
     /// Revoked credentials and exhausted quotas.
     pub restrictions: Arc<Restrictions>,

@@ -18,6 +18,7 @@ mod outbox;
 mod query;
 mod relay_sockets;
 mod shard;
+mod shared_sockets;
 mod socket_types;
 #[cfg_attr(target_os = "linux", path = "udp/linux/mod.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "udp/portable.rs")]
@@ -27,7 +28,6 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
-use meetpoint_proto::stun;
 use meetpoint_turn::{
     Config, Limits, Listener, ListenerId, ListenerRole, RelayConfig, ShardId, Shared, StreamListener,
     StunServer,
@@ -48,6 +48,7 @@ pub(crate) use inbox::InboxReceiver;
 pub(crate) use inbox::{Inbox, Inboxes, Message, ShardGone, StreamInput};
 pub use query::{AllocationSnapshot, ShardState};
 use shard::{ListenerSocket, Shard, ShardChannels};
+pub(crate) use shared_sockets::SharedSockets;
 use socket_types::SocketKind;
 
 /// All shards, before their threads are started.
@@ -94,6 +95,17 @@ pub enum StunError {
     /// The system can't wait for sockets.
     #[error("failed to set up the STUN server's sockets: {0}")]
     Socket(#[from] io::Error),
+    /// A shared relay port cannot be opened.
+    #[error(
+        "failed to open UDP port {addr} for --relay-shared-ports: {error}; choose ports that neither \
+         --stun, --stun-alt-port nor another program uses"
+    )]
+    SharedPort {
+        /// The address of the port.
+        addr: SocketAddr,
+        /// The error that the system returned.
+        error: io::Error,
+    },
 }
 
 impl Shards {
@@ -105,17 +117,19 @@ impl Shards {
         requests: mpsc::Receiver<StunRequest>,
     ) -> Result<Self, StunError> {
         let ShardConfig { external_ip, streams, keys, relay, kernel, limits, seed } = config;
+        let shares_ports = relay.as_ref().is_some_and(|relay| relay.shared_ports.is_some());
         let mut kernel = kernel.into_iter();
         let listeners = bound.iter().zip(0_u8..).map(|(socket, id)| Listener {
             id: ListenerId(id),
             role: socket.role,
             addr: as_seen_from_outside(socket.role, socket.addr, external_ip),
         });
+        let RelayKeys { secrets, users, .. } = keys.borrow().clone();
         let config = Config {
             listeners: listeners.collect(),
             streams,
-            realm: stun::REALM.to_owned(),
-            secrets: keys.borrow().secrets.clone(),
+            realm: users.realm().to_owned(),
+            secrets,
             limits,
             relay,
         };
@@ -140,7 +154,7 @@ impl Shards {
                 keys: keys.clone(),
                 stop: stop.clone(),
             };
-            shards.push(Shard::new(machine, sockets, kernel.next(), channels)?);
+            shards.push(Shard::new(machine, sockets, kernel.next(), channels, shares_ports)?);
         }
         let stop_guard = StopGuard { stop, inboxes: inboxes.clone() };
         Ok(Self { shards, inboxes, requests, stop_guard })

@@ -60,7 +60,7 @@ pub(crate) async fn rig() -> Rig {
         broker: handle.clone(),
         stun: Vec::new(),
         open_join: true,
-        announces_hashes: false,
+        relay_users: meetpoint_turn::Users::default(),
         credential_grace: Duration::ZERO,
     };
     let service = Arc::new(Service::open(store.clone(), now, context, &tasks).await.unwrap());

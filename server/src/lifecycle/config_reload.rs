@@ -1,12 +1,12 @@
 //! Applies configuration changes without restarting the server.
 //!
-//! Certificates, tokens, quotas, rate limits, the relay's peer rules, notifications and the log
-//! level can all be reloaded.
+//! Certificates, tokens, quotas, rate limits, the relay's peer rules and application secrets,
+//! notifications and the log level can all be reloaded.
 //!
 //! The flags and environment of a running process cannot change, but the files they refer to can:
 //! the certificate and its key, the token files and the configuration file. A reload reads and
 //! validates all of these files before applying any of them, so a failed reload has no effect. A
-//! reload never revokes anything, so it does not close existing allocations or connections.
+//! reload only closes allocations if the application secret that they depend on was removed.
 //!
 //! The reloader lives as long as the process, but the service layer does not: on a replicated
 //! server it starts and stops as leadership changes, and a seed has no service layer at all. The
@@ -33,7 +33,7 @@ use crate::service::{Action, Actor, Service, ServiceError};
 use crate::util::clock::UnixMs;
 
 /// The flags whose settings can be reloaded.
-const RELOADABLE_FLAGS: [&str; 21] = [
+const RELOADABLE_FLAGS: [&str; 23] = [
     "external-ip",
     "relay-allow-peer",
     "relay-deny-peer",
@@ -46,6 +46,8 @@ const RELOADABLE_FLAGS: [&str; 21] = [
     "relay-rate-per-source",
     "relay-rate-total",
     "relay-credential-grace",
+    RELAY_SECRET,
+    "relay-secret-file",
     "limit-rest",
     "limit-rest-block",
     "limit-join-failures",
@@ -56,6 +58,7 @@ const RELOADABLE_FLAGS: [&str; 21] = [
     "limit-joins",
     LOG_LEVEL,
 ];
+const RELAY_SECRET: &str = "relay-secret";
 const LOG_LEVEL: &str = "log-level";
 
 /// The configuration as flags, environment and file give it now.
@@ -258,8 +261,13 @@ impl ConfigReloader {
 
         let mut changes = Changes::default();
         if let Some(fresh) = &fresh {
-            (changes.changed, changes.needs_restart) =
-                differences(&self.state.lock().settings, &fresh.settings);
+            let state = self.state.lock();
+            (changes.changed, changes.needs_restart) = differences(&state.settings, &fresh.settings);
+
+            // The settings contain neither secret values nor the contents of files.
+            if state.config.relay_auth.secrets != fresh.config.relay_auth.secrets {
+                changes.changed.push(RELAY_SECRET.to_owned());
+            }
         }
 
         // Only a server that leads can write the audit log and replace the service's tokens.
@@ -344,6 +352,7 @@ impl ConfigReloader {
         };
 
         self.set_relay_policy().await;
+        self.process.machines.set_application_secrets(&config.relay_auth.load_secrets()).await;
         self.process.addresses.set_external(config.external_ip.clone());
         self.process.connections.set_max_per_source(config.access_limits.connections_per_source);
         if let Some(service) = self.service() {
@@ -375,6 +384,8 @@ fn adopt(config: &mut ServeConfig, fresh: ServeConfig) {
     if fresh.public_host == config.public_host {
         config.external_ip = fresh.external_ip;
     }
+
+    config.relay_auth.secrets = fresh.relay_auth.secrets;
 
     // Whether the server relays at all is fixed at its start.
     if let (Some(relay), Some(fresh_relay)) = (&mut config.relay, fresh.relay) {

@@ -4,14 +4,18 @@
 //! These failures are otherwise hard to diagnose, because the client only receives an error code,
 //! which browsers do not show to the user.
 
+mod logins;
+
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_relay::{RelayHandle, ShardState};
-use meetpoint_turn::{Counters, LoginFault, Quota};
+use meetpoint_turn::{Counters, Quota};
 use tokio::time::sleep;
 use tracing::warn;
+
+use logins::LoginLog;
 
 /// How often the counters are read.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -24,7 +28,6 @@ enum Reason {
     Quota(Quota),
     /// A rate limit. The machine does not record whose packets it drops.
     Rate,
-    Login(LoginFault),
 }
 
 /// Reads the counter of one cause.
@@ -46,10 +49,6 @@ impl Cause {
 
     const fn rate(flag: &'static str, what: &'static str, count: Count) -> Self {
         Self { reason: Reason::Rate, flag: Some(flag), what, count }
-    }
-
-    const fn login(fault: LoginFault, what: &'static str, count: Count) -> Self {
-        Self { reason: Reason::Login(fault), flag: None, what, count }
     }
 }
 
@@ -90,6 +89,32 @@ const CAUSES: [Cause; 14] = [
         "channel binding rejected (508): per-allocation channel limit reached",
         |all| all.relay.refused.channels,
     ),
+    Cause::quota(
+        Quota::SharedPorts,
+        "--relay-shared-ports",
+        "peer rejected (508): other allocations use the shared ports for this peer's address and \
+         port; share more ports, or give each call its own port on the peer",
+        |all| all.relay.refused.shared_ports,
+    ),
+    Cause::quota(
+        Quota::Flows,
+        "--relay-shared-ports",
+        "peer rejected (508): too many peer addresses on the shared ports; use --relay-ports instead",
+        |all| all.relay.refused.flows,
+    ),
+    Cause::quota(
+        Quota::AmbiguousPeer,
+        "--relay-shared-ports",
+        "dropping relayed packets: a client that does not use ICE is sending to a relayed address \
+         that several allocations share; share more ports, or use --relay-ports instead",
+        |all| all.relay.refused.ambiguous_peer,
+    ),
+    Cause::quota(
+        Quota::Disabled,
+        "--relay-ip",
+        "allocation rejected (403): the relay is disabled; enable it with --relay-ip auto",
+        |all| all.relay.refused.disabled,
+    ),
     Cause::rate("--relay-rate", "dropping relayed packets: per-allocation rate limit exceeded", |all| {
         all.relay.dropped.rate
     }),
@@ -104,28 +129,6 @@ const CAUSES: [Cause; 14] = [
     Cause::rate("--relay-rate-total", "dropping relayed packets: total rate limit exceeded", |all| {
         all.relay.dropped.rate_total
     }),
-    Cause::login(
-        LoginFault::Expired,
-        "TURN authentication failed (401): credentials expired; refresh them more often, or check the \
-         clocks of this server and the service that issues them",
-        |all| all.failed_logins.expired,
-    ),
-    Cause::login(
-        LoginFault::Password,
-        "TURN authentication failed (401): wrong password; check for typos, and make sure the \
-         password was generated with one of this server's secrets",
-        |all| all.failed_logins.password,
-    ),
-    Cause::login(
-        LoginFault::UnknownUser,
-        "TURN authentication failed (401): unknown username; add the user with `meetpoint relay users set`",
-        |all| all.failed_logins.unknown_user,
-    ),
-    Cause::login(
-        LoginFault::Realm,
-        "TURN authentication failed (401): wrong realm; the credentials may be meant for another server",
-        |all| all.failed_logins.realm,
-    ),
 ];
 
 /// Limits how often one cause is logged.
@@ -137,9 +140,14 @@ struct CauseLog {
 }
 
 /// Watches the relay's counters until the server ends.
-pub(super) async fn run(machines: RelayHandle) {
+pub(super) async fn run(relay: RelayHandle) {
     let mut logs: Vec<CauseLog> = CAUSES.iter().map(CauseLog::new).collect();
-    while let Some(machines) = machines.states().await {
+    let mut logins = LoginLog::default();
+
+    while let Some(machines) = relay.states().await {
+        let failed = relay.take_failed_logins().await;
+        logins.write(Instant::now(), failed);
+
         for log in &mut logs {
             if let Some((times, client)) = log.due(Instant::now(), &machines) {
                 let Cause { flag, what, .. } = log.cause;
@@ -179,10 +187,6 @@ fn newest(machine: &ShardState, reason: Reason) -> Option<Client<'_>> {
             let refusal = machine.last_refusal.as_ref().filter(|refusal| refusal.quota == quota)?;
             Some((&refusal.user, refusal.source))
         }
-        Reason::Login(fault) => {
-            let login = machine.last_failed_login.as_ref().filter(|login| login.fault == fault)?;
-            Some((&login.username, login.source))
-        }
         Reason::Rate => None,
     }
 }
@@ -200,7 +204,7 @@ mod tests {
             counters.relay.refused.allocations_per_user = count;
             let source = ([20, 0, 0, 1], 4000).into();
             let last_refusal = Some(QuotaRefusal { quota: Quota::User, user: "phones".to_owned(), source });
-            [ShardState { counters, allocations: 1, last_refusal, last_failed_login: None }]
+            [ShardState { counters, allocations: 1, last_refusal }]
         };
         let mut log = CauseLog::new(&CAUSES[0]);
         let start = Instant::now();

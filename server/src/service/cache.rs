@@ -57,10 +57,10 @@ impl Cache {
     /// An empty cache. `stun` are the STUN servers that nodes are given.
     pub(super) fn new(
         stun: Vec<StunServer>,
-        announces_hashes: bool,
+        relay_users: Users,
         foreign_kind: ClusterNetwork,
     ) -> Result<Self, ServiceError> {
-        let keys = relay_keys::closed(announces_hashes)?;
+        let keys = relay_keys::closed(relay_users)?;
         Ok(Self {
             clusters: RwLock::default(),
             foreign: RwLock::default(),

@@ -75,10 +75,12 @@ impl Publisher {
                 self.foreign_clusters(rows);
                 self.tell_broker_of_clusters().await;
             }
-            Rows::RelayUsers(rows) => self.relay_users(|list| *list = rows.iter().filter_map(user).collect()),
-            Rows::RelayUser(name, row) => self.relay_users(|list| {
+            Rows::RelayUsers(rows) => self.relay_users(|list, realm| {
+                *list = rows.iter().filter_map(|row| user(row, realm)).collect();
+            }),
+            Rows::RelayUser(name, row) => self.relay_users(|list, realm| {
                 list.retain(|known| **known.name() != *name);
-                list.extend(row.as_ref().and_then(user));
+                list.extend(row.as_ref().and_then(|row| user(row, realm)));
             }),
             Rows::RelayRestrictions(restrictions) => self.cache.set_relay_restrictions(restrictions),
             Rows::RelaySecrets(rows) => self.relay_secrets(rows).await,
@@ -247,10 +249,10 @@ impl Publisher {
         self.tell_broker(inputs).await;
     }
 
-    fn relay_users(&self, change: impl FnOnce(&mut Vec<User>)) {
+    fn relay_users(&self, change: impl FnOnce(&mut Vec<User>, &str)) {
         let users = self.cache.relay_users();
         let mut list = users.as_slice().to_vec();
-        change(&mut list);
+        change(&mut list, users.realm());
         match users.with(list) {
             Ok(users) => self.cache.set_relay_users(users),
             Err(error) => error!(%error, "failed to update relay users; keeping the current list"),

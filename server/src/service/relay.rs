@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use meetpoint_broker::StunCredential;
 use meetpoint_proto::PresenceId;
-use meetpoint_proto::stun::REALM;
 use meetpoint_turn::credentials::MAX_SECRETS;
 use meetpoint_turn::users::MAX_USERS;
 use meetpoint_turn::{LongTermKeys, MAX_LIFETIME, Secret, Secrets, User};
@@ -289,7 +288,8 @@ impl Service {
             None => Some(random::text()?[..MADE_PASSWORD_LEN].to_owned()),
         };
         let password = password.or(made_password.as_deref()).unwrap_or_default();
-        let user = User::new(name, REALM, LongTermKeys::derive(name, REALM, password))?;
+        let realm = self.cache.relay_users().realm().to_owned();
+        let user = User::new(name, &realm, LongTermKeys::derive(name, &realm, password))?;
         let actor = *actor;
         let stored = self.store.write(move |tx| {
             Box::pin(async move {

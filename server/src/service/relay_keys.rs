@@ -6,18 +6,37 @@ use meetpoint_proto::stun::REALM;
 use meetpoint_relay::RelayKeys;
 use meetpoint_turn::{Secret, Secrets, User, Users};
 use sqlx::SqliteConnection;
-use tracing::error;
+use tracing::{error, info};
 
 use super::ServiceError;
+use crate::config::ServeConfig;
 use crate::store::relay::{self, SecretRow, UserRow};
 use crate::store::relay_limits;
 use crate::util::random;
 
-/// Keys that accept no credentials, for the time before the registry is read. `announces_hashes` lets clients send a hash instead of a
-/// static user's name.
-pub(crate) fn closed(announces_hashes: bool) -> Result<RelayKeys, ServiceError> {
+/// An empty list of static users with the configured realm and username anonymity.
+pub(crate) fn no_users(config: &ServeConfig) -> Users {
+    let users = Users::default().in_realm(&config.relay_auth.realm);
+    let announces_hashes = config.relay.as_ref().is_some_and(|relay| relay.username_anonymity);
+    if announces_hashes { users.announcing_hashes() } else { users }
+}
+
+/// Reminds the operator that a stored password only works in the realm in which it was set. The
+/// registry does not record that realm.
+pub(super) fn log_realm(users: &Users) {
+    if users.realm() != REALM && !users.as_slice().is_empty() {
+        info!(
+            realm = users.realm(),
+            "if you added static relay users before setting this --relay-realm, set their passwords \
+             again with `meetpoint relay users set`"
+        );
+    }
+}
+
+/// Keys that accept no credentials, for the time before the registry is read. `users` comes from
+/// [`no_users`].
+pub(crate) fn closed(users: Users) -> Result<RelayKeys, ServiceError> {
     let secrets = Secrets::new(vec![Secret::new(random::text()?.as_bytes())?])?;
-    let users = if announces_hashes { Users::default().announcing_hashes() } else { Users::default() };
     Ok(RelayKeys { secrets, users, restrictions: Arc::default() })
 }
 
@@ -36,7 +55,7 @@ pub(crate) async fn read(
         Arc::default()
     };
     let users = relay::users(registry).await?;
-    let users = keys.users.with(users.iter().filter_map(user).collect())?;
+    let users = keys.users.with(users.iter().filter_map(|row| user(row, keys.users.realm())).collect())?;
     Ok(RelayKeys { secrets: Secrets::new(secrets)?, users, restrictions })
 }
 
@@ -52,7 +71,7 @@ pub(super) fn sound_secrets(rows: Vec<SecretRow>) -> (Vec<SecretRow>, Vec<Secret
     sound.unzip()
 }
 
-pub(super) fn user(row: &UserRow) -> Option<User> {
-    let user = User::new(&row.name, REALM, row.keys.clone());
+pub(super) fn user(row: &UserRow, realm: &str) -> Option<User> {
+    let user = User::new(&row.name, realm, row.keys.clone());
     user.inspect_err(|error| error!(name = row.name, %error, "skipping invalid static relay user")).ok()
 }

@@ -18,12 +18,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_proto::stun::PASSWORD_ALGORITHMS;
+use meetpoint_proto::stun::{PASSWORD_ALGORITHMS, REALM};
 use meetpoint_stun::{IntegrityKey, IntegrityKind, Writer};
 
 use crate::attr;
-use crate::credentials::{PasswordAlgorithm, SecretId, Secrets, TimeLimited, key_for};
-use crate::holder::is_node_user;
+use crate::credentials::{PasswordAlgorithm, Secret, SecretId, Secrets, TimeLimited, key_for};
+use crate::holder::{is_node_user, node_presence};
 use crate::message::{BINDING, Message};
 use crate::nonce::{Features, NonceKey, Origin};
 use crate::users::{LongTermKeys, User, Users};
@@ -192,17 +192,50 @@ static DUMMY_KEYS: LongTermKeys = LongTermKeys { md5: [0; 16], sha256: [0; 32] }
 pub(crate) struct Authenticator {
     realm: String,
     secrets: Secrets,
+    /// Further secrets, which are valid for all time-limited usernames except those of nodes.
+    application_secrets: Vec<Secret>,
     users: Users,
     nonces: NonceKey,
 }
 
 impl Authenticator {
     pub(crate) fn new(realm: String, secrets: Secrets, nonce_key: &[u8; 32]) -> Self {
-        Self { realm, secrets, users: Users::default(), nonces: NonceKey::new(nonce_key) }
+        Self {
+            realm,
+            secrets,
+            application_secrets: Vec::new(),
+            users: Users::default(),
+            nonces: NonceKey::new(nonce_key),
+        }
     }
 
     pub(crate) fn set_secrets(&mut self, secrets: Secrets) {
         self.secrets = secrets;
+    }
+
+    pub(crate) fn set_application_secrets(&mut self, secrets: Vec<Secret>) {
+        self.application_secrets = secrets;
+    }
+
+    /// The server's own secrets and those of applications.
+    pub(crate) fn all_secrets(&self) -> Secrets {
+        self.secrets.and(self.application_secrets.iter().cloned())
+    }
+
+    /// The secrets that are valid for a time-limited username.
+    fn secrets_for(&self, username: &str) -> impl Iterator<Item = &Secret> {
+        let is_eligible = !self.application_secrets.is_empty() && node_presence(username).is_none();
+        let of_applications: &[Secret] = if is_eligible { &self.application_secrets } else { &[] };
+        self.secrets.iter().chain(of_applications)
+    }
+
+    /// The realm that applies to a request. Nodes sign their first request without waiting for a
+    /// challenge ([`crate::stream_nonce`]), so they may always use the default realm.
+    fn realm_for(&self, message: &Message<'_>) -> &str {
+        let keeps_default = self.realm != REALM
+            && message.attribute(attr::REALM).is_none_or(|realm| realm == REALM.as_bytes())
+            && is_from_node(message);
+        if keeps_default { REALM } else { &self.realm }
     }
 
     /// Returns the former users.
@@ -251,7 +284,7 @@ impl Authenticator {
         unix_s: u64,
         may_be_expired: bool,
     ) -> Result<Login<'a>, Refusal> {
-        if claim.realm != self.realm.as_bytes() {
+        if claim.realm != self.realm_for(message).as_bytes() {
             return Err(Refusal::BadLogin(LoginFault::Realm));
         }
         let mut fault = LoginFault::Password;
@@ -294,15 +327,17 @@ impl Authenticator {
             expired_for: None,
         };
         if let Some(known) = known
-            && let Some(secret) = known.secret.filter(|secret| self.secrets.holds(*secret))
+            && let Some(secret) = known.secret
+            && self.secrets_for(username).any(|valid| valid.id() == secret)
             && (&*known.username, known.algorithm) == (username, algorithm)
             && message.verify(&known.key)
         {
             return Some(login(secret, known.key.clone()));
         }
-        self.secrets
-            .iter()
-            .map(|secret| (secret.id(), key_for(secret, algorithm, claim.kind, username, &self.realm)))
+
+        let realm = self.realm_for(message);
+        self.secrets_for(username)
+            .map(|secret| (secret.id(), key_for(secret, algorithm, claim.kind, username, realm)))
             .find(|(_, key)| message.verify(key))
             .map(|(secret, key)| login(secret, key))
     }
@@ -327,8 +362,15 @@ impl Authenticator {
     }
 
     /// Adds the attributes that a client needs to try again (RFC 8489, section 9.2.4).
-    pub(crate) fn write_challenge(&self, writer: &mut Writer, origin: Origin, unix_s: u64) {
-        writer.attribute(attr::REALM, self.realm.as_bytes());
+    pub(crate) fn write_challenge(
+        &self,
+        writer: &mut Writer,
+        request: Option<&Message<'_>>,
+        origin: Origin,
+        unix_s: u64,
+    ) {
+        let realm = request.map_or(self.realm.as_str(), |request| self.realm_for(request));
+        writer.attribute(attr::REALM, realm.as_bytes());
         let features = if self.users.announces_hashes() {
             Features::UsernameAnonymity
         } else {
@@ -337,6 +379,12 @@ impl Authenticator {
         writer.attribute(attr::NONCE, &self.nonces.issue(features, origin, unix_s));
         writer.attribute(attr::PASSWORD_ALGORITHMS, &PASSWORD_ALGORITHMS);
     }
+}
+
+/// Whether a request contains the username of a node. This does not verify the request.
+pub(crate) fn is_from_node(message: &Message<'_>) -> bool {
+    let username = message.attribute(attr::USERNAME).unwrap_or_default();
+    std::str::from_utf8(username).is_ok_and(|username| node_presence(username).is_some())
 }
 
 /// True for a request that names no user and has no integrity. It gets a plain response.

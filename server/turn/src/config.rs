@@ -199,13 +199,22 @@ pub enum ConfigError {
     RelayLimits,
 }
 
+/// Checks that a realm can be sent to clients without quoting or normalization.
+///
+/// # Errors
+/// [`ConfigError::Realm`].
+pub fn check_realm(realm: &str) -> Result<(), ConfigError> {
+    let is_plain = |b: u8| (b == b' ' || b.is_ascii_graphic()) && b != b'"' && b != b'\\';
+    if realm.is_empty() || realm.len() > MAX_REALM_LEN || !realm.bytes().all(is_plain) {
+        return Err(ConfigError::Realm);
+    }
+    Ok(())
+}
+
 impl Config {
     /// Checks everything but the listeners, which [`crate::listeners`] checks.
     pub(crate) fn validate(&self) -> Result<(), ConfigError> {
-        let is_plain = |b: u8| (b == b' ' || b.is_ascii_graphic()) && b != b'"' && b != b'\\';
-        if self.realm.is_empty() || self.realm.len() > MAX_REALM_LEN || !self.realm.bytes().all(is_plain) {
-            return Err(ConfigError::Realm);
-        }
+        check_realm(&self.realm)?;
         let limits = &self.limits;
         if !(1..=MAX_SOURCE_SLOTS).contains(&limits.source_slots) {
             return Err(ConfigError::SourceSlots);

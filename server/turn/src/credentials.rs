@@ -77,9 +77,16 @@ impl Secret {
         if bytes.len() < MIN_SECRET_LEN {
             return Err(SecretError::TooShort);
         }
+        Ok(Self::of_any_length(bytes))
+    }
+
+    /// Like [`Self::new`], for a secret that an existing application already uses and that may
+    /// therefore be shorter than [`MIN_SECRET_LEN`].
+    #[must_use]
+    pub fn of_any_length(bytes: &[u8]) -> Self {
         let mac: Hmac<Sha1> = keyed(bytes);
         let [a, b, c, d, e, f, g, h, ..] = <[u8; 20]>::from(mac.clone().finalize().into_bytes());
-        Ok(Self { mac, id: SecretId { mac: [a, b, c, d, e, f, g, h], is_guest: false } })
+        Self { mac, id: SecretId { mac: [a, b, c, d, e, f, g, h], is_guest: false } }
     }
 
     /// This secret as that of a guest: another service, whose users are counted and restricted apart from the relay's own.

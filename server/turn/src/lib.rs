@@ -91,11 +91,13 @@ mod config;
 mod counters;
 pub mod credentials;
 mod dial_back;
+mod failed_logins;
 mod five_tuple;
 mod holder;
 mod io;
 mod listeners;
 mod nonce;
+mod postponed;
 mod relay;
 mod response;
 mod restrictions;
@@ -108,13 +110,14 @@ pub use auth::LoginFault;
 pub use budget::Rate;
 pub use config::{
     Config, ConfigError, Limits, Listener, ListenerId, ListenerRole, MAX_LISTENERS, MAX_REALM_LEN,
-    MAX_SOURCE_SLOTS, MAX_STREAM_LISTENERS, StreamListener, Transport,
+    MAX_SOURCE_SLOTS, MAX_STREAM_LISTENERS, StreamListener, Transport, check_realm,
 };
 pub use counters::{
     BindingCounters, Counters, DialBackCounters, DropCounters, ErrorCounters, LoginCounters, MethodErrors,
     QuotaCounters, RelayCounters, RelayDropCounters, Traffic,
 };
 pub use credentials::{Secret, SecretError, SecretId, Secrets};
+pub use failed_logins::{FailedLogin, FailedLogins};
 pub use holder::{Holder, is_node_user, node_presence, node_user};
 pub use io::{Input, Output};
 pub use meetpoint_stun::{
@@ -124,9 +127,8 @@ pub use relay::{
     Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Head, InsidePair,
     Load, MAX_LIFETIME, MAX_PEER_BLOCKS, Offload, OffloadId, OffloadTraffic, ParseCidrError, Quota,
     QuotaRefusal, RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy,
-    ShardMessage, Usage,
+    ShardMessage, SharedSocket, Usage,
 };
-pub use response::FailedLogin;
 pub use restrictions::Restrictions;
 pub use server::{MAX_OUTPUTS, StunServer};
 pub use shared::{MAX_SHARDS, ShardId, Shared};

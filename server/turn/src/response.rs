@@ -9,10 +9,10 @@ use std::time::Instant;
 use meetpoint_stun::{IntegrityKey, Writer};
 
 use crate::attr;
-use crate::auth::{Login, LoginFault, Refusal};
+use crate::auth::{Login, LoginFault, Refusal, is_from_node};
 use crate::budget::BudgetKey;
+use crate::failed_logins::FailedLogin;
 use crate::five_tuple::FiveTuple;
-use crate::holder::node_presence;
 use crate::listeners::ListenerInfo;
 use crate::message::{ALLOCATE, ATTRIBUTE_HEADER_LEN, BINDING, Class, HEADER_LEN, Message};
 use crate::nonce::Origin;
@@ -24,8 +24,8 @@ pub(crate) const FINGERPRINT_LEN: usize = ATTRIBUTE_HEADER_LEN + 4;
 pub(crate) const MAX_UNKNOWN: usize = 32;
 
 /// The shortest request that gets a challenge, without its FINGERPRINT: an Allocate with nothing but
-/// REQUESTED-TRANSPORT, which has 28 bytes. The challenge has three times as many. A shorter request gets 400, because
-/// a challenge would amplify it more than that.
+/// REQUESTED-TRANSPORT, which has 28 bytes. With the default realm, the challenge has three times as
+/// many. A shorter request gets 400, because a challenge would amplify it more than that.
 const SHORTEST_CHALLENGED_LEN: usize = HEADER_LEN + ATTRIBUTE_HEADER_LEN + 4;
 
 /// A request and where it came from.
@@ -138,12 +138,10 @@ impl StunServer {
             return None;
         };
         let claim = self.auth.check_nonce(message, request.origin(), unix_s);
-        let budget_key = match &claim {
-            Ok(claim) if !claim.has_stream_nonce || request.origin().is_stream => {
-                BudgetKey::Proven(request.source)
-            }
-            _ => request.payer_without_nonce(),
-        };
+        let is_proven =
+            claim.as_ref().is_ok_and(|claim| !claim.has_stream_nonce || request.origin().is_stream);
+        let budget_key =
+            if is_proven { BudgetKey::Proven(request.source) } else { request.payer_without_nonce() };
         if !self.take_source(request, budget_key) {
             return None;
         }
@@ -151,7 +149,15 @@ impl StunServer {
         let known = self.relay.as_ref().and_then(|relay| relay.credential_at(&request.tuple));
         let login =
             claim.and_then(|claim| self.auth.check_login(message, &claim, known, unix_s, may_be_expired));
-        login.map_err(|refusal| self.fail(request, None, Failure::Refused(refusal))).ok()
+
+        let refusal = match login {
+            Ok(login) => return Some(login),
+            // The source may be spoofed, so the failure must not be recorded against it.
+            Err(Refusal::BadLogin(_)) if !is_proven => Refusal::Unauthenticated,
+            Err(refusal) => refusal,
+        };
+        self.fail(request, None, Failure::Refused(refusal));
+        None
     }
 
     /// Charges the budget of `budget_key`. False if it is spent.
@@ -183,7 +189,7 @@ impl StunServer {
             Failure::UnknownAttributes(kinds) => writer.unknown_attributes(kinds),
             Failure::Refused(Refusal::Unauthenticated | Refusal::BadLogin(_) | Refusal::StaleNonce) => {
                 let unix_s = self.unix_s(request.now).unwrap_or_default();
-                self.auth.write_challenge(&mut writer, request.origin(), unix_s);
+                self.auth.write_challenge(&mut writer, Some(message), request.origin(), unix_s);
             }
         }
         protect(&mut writer, login.map(|login| &login.key), message.has_fingerprint());
@@ -198,27 +204,16 @@ impl StunServer {
     }
 }
 
-/// The last request whose credentials were bad, for the operator.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FailedLogin {
-    /// Why the credentials were rejected.
-    pub fault: LoginFault,
-    /// The username as the client sent it; empty if it sent only a hash.
-    pub username: String,
-    /// The source of the request.
-    pub source: SocketAddr,
-}
-
 impl StunServer {
     /// Counts bad credentials, except those of nodes, which get new ones by themselves.
     fn note_failed_login(&mut self, request: &Request<'_>, fault: LoginFault) {
-        let username = request.message.attribute(attr::USERNAME).unwrap_or_default();
-        let username = String::from_utf8_lossy(username).into_owned();
-        if node_presence(&username).is_some() {
+        if is_from_node(&request.message) {
             return;
         }
+
+        let username = request.message.attribute(attr::USERNAME).unwrap_or_default();
         self.counters.failed_logins.count(fault);
-        self.last_failed_login = Some(FailedLogin { fault, username, source: request.source });
+        self.failed_logins.add(request.source.ip(), FailedLogin::new(fault, username));
     }
 }
 

@@ -18,15 +18,17 @@ use crate::budget::Budgets;
 use crate::config::{Config, ConfigError, ListenerId};
 use crate::counters::Counters;
 use crate::dial_back::{DialBacks, Probe, is_one_host};
+use crate::failed_logins::FailedLogins;
 use crate::five_tuple::FiveTuple;
 use crate::io::{Input, Output};
 use crate::listeners::Listeners;
-use crate::message::{BINDING, Class, Message, ParseError, SEND, TransactionId};
+use crate::message::{ALLOCATE, BINDING, Class, Message, ParseError, SEND, TransactionId};
+use crate::postponed::PostponedRequests;
 use crate::relay::{
     AllocationInfo, AllocationTable, Allowance, Due, Icmp, OffloadId, OffloadTraffic, QuotaRefusal, Relay,
     RelayId, ShardMessage, is_turn_request,
 };
-use crate::response::{FailedLogin, Request, TurnError};
+use crate::response::{Request, TurnError};
 use crate::restrictions::{GuestRestrictions, Restrictions};
 use crate::shared::{ShardId, Shared};
 
@@ -54,10 +56,11 @@ pub struct StunServer {
     pub(crate) budgets: Budgets,
     pub(crate) counters: Counters,
     pub(crate) last_refusal: Option<QuotaRefusal>,
-    pub(crate) last_failed_login: Option<FailedLogin>,
+    pub(crate) failed_logins: FailedLogins,
     /// The allocations, if the server relays.
     pub(crate) relay: Option<AllocationTable>,
     pub(crate) random: ChaCha20Rng,
+    pub(crate) postponed: PostponedRequests,
     dial_backs: DialBacks,
     wall: Option<WallClock>,
     outputs: VecDeque<Output>,
@@ -91,7 +94,8 @@ impl StunServer {
             budgets: Budgets::new(shared.clone()),
             counters: Counters::default(),
             last_refusal: None,
-            last_failed_login: None,
+            failed_logins: FailedLogins::default(),
+            postponed: PostponedRequests::default(),
             dial_backs: DialBacks::default(),
             random: shared.random(id),
             wall: None,
@@ -169,6 +173,10 @@ impl StunServer {
     /// Handles the timers that are due. To be called at the time of [`Self::poll_timeout`]; a call that is early or late does no harm.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.handle_relay_timeout(now);
+        while let Some((tuple, request)) = self.postponed.pop_due(now) {
+            self.request(now, tuple, &request, Message::parse(&request));
+        }
+
         while self.outputs.len() < MAX_OUTPUTS {
             let Some(probe) = self.dial_backs.next_due(now) else {
                 return;
@@ -197,7 +205,7 @@ impl StunServer {
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let relay = self.relay.as_ref().and_then(AllocationTable::poll_timeout);
-        [self.dial_backs.poll_timeout(), relay].into_iter().flatten().min()
+        [self.dial_backs.poll_timeout(), self.postponed.poll_timeout(), relay].into_iter().flatten().min()
     }
 
     /// The next output, oldest first. Call it until it returns `None`.
@@ -236,10 +244,9 @@ impl StunServer {
         self.last_refusal.as_ref()
     }
 
-    /// The newest request whose credentials were bad.
-    #[must_use]
-    pub const fn last_failed_login(&self) -> Option<&FailedLogin> {
-        self.last_failed_login.as_ref()
+    /// Returns the failed logins since the last call.
+    pub fn take_failed_logins(&mut self) -> FailedLogins {
+        std::mem::take(&mut self.failed_logins)
     }
 
     /// Takes a datagram that arrived at a listener, like [`Input::Datagram`]. A packet to relay is returned, and the caller sends
@@ -356,7 +363,10 @@ impl StunServer {
                     return self.binding(&Request::new(now, *listener, tuple, message));
                 }
                 (Class::Request, method) if is_relaying && is_turn_request(method) => {
-                    return self.turn(&Request::new(now, *listener, tuple, message));
+                    return self.turn(&Request::new(now, *listener, tuple, message), payload);
+                }
+                (Class::Request, ALLOCATE) => {
+                    return self.reject_without_relay(&Request::new(now, *listener, tuple, message));
                 }
                 (Class::Request, _) => &mut dropped.unsupported_method,
             },

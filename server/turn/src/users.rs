@@ -16,6 +16,7 @@
 use std::sync::Arc;
 
 use md5::Md5;
+use meetpoint_proto::stun::REALM;
 use meetpoint_stun::{IntegrityKey, IntegrityKind, PasswordAlgorithm, digest};
 use sha2::Sha256;
 use thiserror::Error;
@@ -125,6 +126,8 @@ impl User {
 pub struct Users {
     table: Arc<Table>,
     announces_hashes: bool,
+    /// `None` stands for the default realm.
+    realm: Option<Arc<str>>,
 }
 
 #[derive(Debug, Default)]
@@ -150,15 +153,15 @@ impl Users {
         }
         let mut by_hash: Vec<u32> = (0..users.len() as u32).collect();
         by_hash.sort_unstable_by_key(|index| users[*index as usize].hash);
-        Ok(Self { table: Arc::new(Table { users, by_hash }), announces_hashes: false })
+        Ok(Self { table: Arc::new(Table { users, by_hash }), announces_hashes: false, realm: None })
     }
 
-    /// Replaces the users, and keeps the setting for announcing USERHASH.
+    /// Replaces the users, and keeps the realm and the setting for announcing USERHASH.
     ///
     /// # Errors
     /// As [`Self::new`].
     pub fn with(&self, users: Vec<User>) -> Result<Self, UserError> {
-        Ok(Self { announces_hashes: self.announces_hashes, ..Self::new(users)? })
+        Ok(Self { table: Self::new(users)?.table, ..self.clone() })
     }
 
     /// Announces "username anonymity" (RFC 8489, section 18.1) in each nonce.
@@ -169,6 +172,18 @@ impl Users {
     #[must_use]
     pub fn announcing_hashes(self) -> Self {
         Self { announces_hashes: true, ..self }
+    }
+
+    /// Sets the realm, which must be the one in the server's [`Config`](crate::Config).
+    #[must_use]
+    pub fn in_realm(self, realm: &str) -> Self {
+        Self { realm: Some(realm.into()), ..self }
+    }
+
+    /// The realm for which the users' keys and hashes must be derived.
+    #[must_use]
+    pub fn realm(&self) -> &str {
+        self.realm.as_deref().unwrap_or(REALM)
     }
 
     /// All users, sorted by name.

@@ -9,13 +9,13 @@ use meetpoint_server::Setting;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::client::{Access, Client};
+use super::client::{Access, Client, items_of};
 use super::{PAGE_SIZE, new_secret, or_dash, show, show_answer};
 use crate::args::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
 use crate::exit::Failure;
 use crate::input::secret_file;
 use crate::output::table::Table;
-use crate::output::warn;
+use crate::output::{plural, warn};
 
 mod limits;
 
@@ -115,8 +115,9 @@ async fn users(command: UsersCommand) -> Result<(), Failure> {
 async fn secrets(command: SecretsCommand, settings: &[Setting]) -> Result<(), Failure> {
     match command {
         SecretsCommand::List { server } => {
-            let list = Client::new(&server, Access::Read)?.items(SECRETS).await?;
-            show_answer(&server, &list, secret_table)?;
+            let list = Client::new(&server, Access::Read)?.get(SECRETS).await?;
+            let configured = list["configured"].as_u64();
+            show_answer(&server, &items_of(&list)?, |secrets| secret_table(secrets, configured))?;
         }
         SecretsCommand::Add { server, secret_file, overlap } => {
             let client = Client::new(&server, Access::Change)?;
@@ -162,13 +163,16 @@ fn user_table(users: Vec<User>) -> String {
     table.to_string()
 }
 
-fn secret_table(secrets: Vec<Secret>) -> String {
+fn secret_table(secrets: Vec<Secret>, configured: Option<u64>) -> String {
     let mut table = Table::new(&["ID", "STATE", "CREATED", "VALID UNTIL"]);
     for secret in secrets {
         let until = or_dash(secret.accepted_until_unix_ms.map(date::utc));
         table.row([secret.id, secret.state, date::utc(secret.created_unix_ms), until]);
     }
-    table.to_string()
+
+    let Some(count) = configured else { return table.to_string() };
+    let others = plural(count, "secret", "secrets");
+    format!("{table}\nThe relay also accepts {others} from --relay-secret or --relay-secret-file.")
 }
 
 fn session_table(sessions: Vec<Session>) -> String {

@@ -147,12 +147,19 @@ impl Shared {
     pub(super) async fn adopt_all(self: Arc<Self>, listener: ListenerId, mut queue: mpsc::Receiver<Adopted>) {
         // The machine tells the clients of a listener apart by address and port.
         let mut substitute_ports = (1024..=u16::MAX).cycle();
-        while let Some(Adopted { stream, mut source, kind }) = queue.recv().await {
+        while let Some(Adopted { stream, mut source, kind, admitted }) = queue.recv().await {
             source.set_ip(source.ip().to_canonical());
             if source.port() == 0 {
                 source.set_port(substitute_ports.next().unwrap_or_default());
             }
-            let Some(permit) = self.permit(listener, source) else { continue };
+
+            let Some(permit) = self.permit(listener, source) else {
+                let reason = "too many relay connections, either in total or from this address";
+                let _ = admitted.send(Err(io::Error::other(reason)));
+                continue;
+            };
+            let _ = admitted.send(Ok(()));
+
             let shared = Arc::clone(&self);
             self.tasks.spawn(async move {
                 shared.serve(stream, ConnectionInfo { listener, source, kind }).await;

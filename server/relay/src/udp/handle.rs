@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use meetpoint_turn::{AllocationId, Load, RelayPolicy, Restrictions, SecretId, Usage};
+use meetpoint_turn::{AllocationId, FailedLogins, Load, RelayPolicy, Restrictions, Secret, SecretId, Usage};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot};
 
@@ -57,15 +57,20 @@ impl RelayHandle {
         Some(all)
     }
 
-    /// Takes over the connection of a STUN or TURN client that has come to the HTTP port. The limits of the other connections apply.
+    /// Takes over the connection of a STUN or TURN client that arrived on the HTTP port.
+    ///
+    /// The relay's connection limits apply. The returned channel reports whether the connection was
+    /// admitted. You can drop it if there is no way to notify the client.
     pub async fn adopt(
         &self,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         source: SocketAddr,
         kind: StreamKind,
-    ) {
+    ) -> oneshot::Receiver<std::io::Result<()>> {
+        let (admitted, admission) = oneshot::channel();
         // If the server is ending the connection is dropped.
-        let _ = self.adopted.send(Adopted { stream: Box::new(stream), source, kind }).await;
+        let _ = self.adopted.send(Adopted { stream: Box::new(stream), source, kind, admitted }).await;
+        admission
     }
 
     /// At most `limit` allocations whose numbers are greater than `after`, in the order of their numbers. `None` if the server is ending.
@@ -101,6 +106,24 @@ impl RelayHandle {
             }
         }
         all
+    }
+
+    /// Returns the failed logins since the last call.
+    pub async fn take_failed_logins(&self) -> FailedLogins {
+        let mut all = FailedLogins::default();
+        for inbox in self.inboxes.iter() {
+            all.merge(ask(inbox, |reply| Query::FailedLogins { reply }).await.unwrap_or_default());
+        }
+        all
+    }
+
+    /// Replaces the secrets of applications that generate their own credentials. This does not wait
+    /// for the shards, so it can be called before the server runs.
+    pub async fn set_application_secrets(&self, secrets: &[Secret]) {
+        for inbox in self.inboxes.iter() {
+            // Sending fails only if the shard's thread has exited, which also stops the server.
+            let _ = inbox.send(Message::Query(Query::ApplicationSecrets(secrets.to_vec()))).await;
+        }
     }
 
     /// Replaces the quotas and peer rules of all shards.

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_turn::{
-    AllocationId, AllocationInfo, Counters, FailedLogin, Input, Load, QuotaRefusal, Restrictions, SecretId,
-    StunServer, Traffic, Transport, Usage,
+    AllocationId, AllocationInfo, Counters, FailedLogins, Input, Load, QuotaRefusal, Restrictions, Secret,
+    SecretId, StunServer, Traffic, Transport, Usage,
 };
 use tokio::sync::oneshot;
 
-/// The counters of a shard, and its newest refusals.
+/// The counters of a shard, and its newest refusal.
 #[derive(Debug, Clone)]
 pub struct ShardState {
     /// The counters since the start.
@@ -19,8 +19,6 @@ pub struct ShardState {
     pub allocations: usize,
     /// The newest request that a quota did not allow.
     pub last_refusal: Option<QuotaRefusal>,
-    /// The newest request whose credentials were bad.
-    pub last_failed_login: Option<FailedLogin>,
 }
 
 /// A snapshot of an allocation.
@@ -77,6 +75,10 @@ pub(crate) enum Query {
     Load { guest: Option<SecretId>, reply: oneshot::Sender<Load> },
     /// Replace the restrictions of a guest.
     Restrict { guest: SecretId, restrictions: Arc<Restrictions>, reply: oneshot::Sender<()> },
+    /// Replace the secrets of applications.
+    ApplicationSecrets(Vec<Secret>),
+    /// Take the failed logins since the last such query.
+    FailedLogins { reply: oneshot::Sender<FailedLogins> },
     /// Read the counters.
     State { reply: oneshot::Sender<ShardState> },
 }
@@ -121,13 +123,16 @@ impl Query {
                 machine.restrict_guest(now, guest, restrictions);
                 let _ = reply.send(());
             }
+            Self::ApplicationSecrets(secrets) => machine.set_application_secrets(secrets),
+            Self::FailedLogins { reply } => {
+                let _ = reply.send(machine.take_failed_logins());
+            }
             Self::State { reply } => {
                 let [allocations, ..] = machine.relay_sizes();
                 let _ = reply.send(ShardState {
                     counters: *machine.counters(),
                     allocations,
                     last_refusal: machine.last_refusal().cloned(),
-                    last_failed_login: machine.last_failed_login().cloned(),
                 });
             }
         }

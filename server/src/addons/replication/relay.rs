@@ -42,8 +42,7 @@ impl Relay {
         let listen_addrs = sockets.listen_addrs();
         let given = config.tls.as_ref().map(Identity::load).transpose()?;
         let identity = given.map_or_else(|| Arc::clone(own), Arc::new);
-        let announces_hashes = config.relay.as_ref().is_some_and(|relay| relay.username_anonymity);
-        let keys = watch::Sender::new(relay_keys::closed(announces_hashes)?);
+        let keys = watch::Sender::new(relay_keys::closed(relay_keys::no_users(config))?);
         let keys_now = keys.subscribe();
         let (turn, ends) = TurnServer::new(config, config.http, sockets, &identity, keys_now, &addresses)?;
         let TurnEnds { handle, channels, .. } = ends;
@@ -70,6 +69,7 @@ impl Relay {
             }
             // Another server may have given this one its certificate.
             self.renew_certificate();
+            super::certificates::load(&self.registry, &self.identity).await;
             registry.credentials_changed().await;
         }
     }

@@ -24,11 +24,11 @@ use crate::seeds::registrar::Registrar;
 use crate::seeds::seed_identity::SeedIdentity;
 use crate::seeds::{self, LocalAddrs, Verdict};
 use crate::service::broker_channel::BrokerHandle;
-use crate::service::restore;
 use crate::service::{
     self, Action, Actor, DEFAULT_CLUSTER, Established, NewToken, Service, ServiceContext, ServiceError,
     TOKEN_OF_START,
 };
+use crate::service::{relay_keys, restore};
 use crate::store::{self, Store};
 use crate::util::clock::UnixMs;
 use crate::util::random;
@@ -165,7 +165,7 @@ pub(super) fn service_context(
         stun: sockets.listen_addrs.stun_servers(sockets.external()),
         open_join: config.open_join,
         foreign_kind: config.foreign_network_type,
-        announces_hashes: config.relay.as_ref().is_some_and(|relay| relay.username_anonymity),
+        relay_users: relay_keys::no_users(config),
         credential_grace: config.stun_limits.relay.credential_grace,
         is_leaderless: raft_group.leaderless_since.is_some(),
     }

@@ -178,7 +178,7 @@ impl StunServer {
         writer.error_code(code);
         if key.is_none() {
             let origin = Origin::of_datagram(tuple.client);
-            self.auth.write_challenge(&mut writer, origin, self.unix_s(now).unwrap_or_default());
+            self.auth.write_challenge(&mut writer, None, origin, self.unix_s(now).unwrap_or_default());
         }
         protect(&mut writer, key, has_fingerprint);
         self.counters.errors.count(code);

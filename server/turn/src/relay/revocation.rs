@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use meetpoint_proto::PresenceId;
 
-use crate::credentials::Secrets;
+use crate::credentials::{Secret, Secrets};
 use crate::holder::Holder;
 use crate::relay::allocation::Allocation;
 use crate::relay::table::{AllocationTable, Order};
@@ -16,14 +16,26 @@ use crate::users::Users;
 const MAX_REMOVED: usize = 1_024;
 
 impl StunServer {
-    /// Accepts only these secrets from now on.
+    /// Replaces the secrets of applications that generate their own credentials, and deletes the
+    /// allocations that depend on a removed one. These secrets cannot authenticate a node.
+    pub fn set_application_secrets(&mut self, secrets: Vec<Secret>) {
+        self.auth.set_application_secrets(secrets);
+        self.revoke_removed_secrets();
+    }
+
+    /// Replaces the server's own secrets.
     pub(crate) fn set_secrets(&mut self, secrets: Secrets) {
+        self.auth.set_secrets(secrets);
+        self.revoke_removed_secrets();
+    }
+
+    fn revoke_removed_secrets(&mut self) {
+        let secrets = self.auth.all_secrets();
         self.revoke(|allocation| allocation.credential.secret().is_some_and(|secret| !secrets.holds(secret)));
         self.guests.0.retain(|guest, _| secrets.holds(*guest));
         if let Some(relay) = &mut self.relay {
             relay.ledger.0.retain(|guest, _| guest.is_none_or(|guest| secrets.holds(guest)));
         }
-        self.auth.set_secrets(secrets);
     }
 
     /// Accepts only these static users, with these passwords, from now on.

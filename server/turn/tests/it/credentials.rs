@@ -5,11 +5,13 @@ use std::time::Duration;
 use meetpoint_proto::PresenceId;
 use meetpoint_turn::credentials::PasswordAlgorithm;
 use meetpoint_turn::message::Message;
-use meetpoint_turn::{Input, IntegrityKey, IntegrityKind, LoginFault, Output, Payload, attr, node_user};
+use meetpoint_turn::{
+    Config, Input, IntegrityKey, IntegrityKind, LoginFault, Output, Payload, StunServer, attr, node_user,
+};
 
 use crate::common::{
-    CLIENT, Login, NOW_UNIX_S, PRIMARY_MAIN, REALM, Rig, addr, error, kinds, login, login_as, login_with,
-    lone, mapped, raw, request, request_with, secrets, square, unknown,
+    CLIENT, Login, NOW_UNIX_S, PRIMARY_MAIN, REALM, Rig, addr, config, error, kinds, login, login_as,
+    login_of, login_with, lone, mapped, raw, request, request_with, secret, secrets, square, unknown,
 };
 
 const BOTH_ALGORITHMS: [u8; 8] = [0, 2, 0, 0, 0, 1, 0, 0];
@@ -321,7 +323,7 @@ fn the_stronger_integrity_decides() {
 #[test]
 fn only_anonymous_requests_are_answered_without_wall_time() {
     use crate::common::{config, plain};
-    let server = meetpoint_turn::StunServer::new(config(lone()), [1; 32]).expect("a server");
+    let server = StunServer::new(config(lone()), [1; 32]).expect("a server");
     let mut rig = Rig { server, ..Rig::new(lone()) };
     assert!(rig.ask(CLIENT, &plain()).is_some());
     assert!(rig.ask(CLIENT, &request_with(&[(attr::USERNAME, b"x")])).is_none());
@@ -336,9 +338,8 @@ fn failed_logins_are_reported_with_their_reason() {
         let mut login = login_as(&mut rig, CLIENT, "phones", NOW_UNIX_S + HOUR);
         change(&mut login);
         rig.ask(CLIENT, &login.request()).expect("an answer");
-        let failed = rig.server.last_failed_login();
+        let failed = rig.server.take_failed_logins().sources.remove(&addr(CLIENT).ip());
         assert_eq!(failed.map(|failed| failed.fault), expect, "{}", login.username);
-        assert!(failed.is_none_or(|failed| failed.source == addr(CLIENT)));
     };
     check(|_| {}, None);
     check(|login| login.key = IntegrityKey::new(login.key.kind(), b"another"), Some(LoginFault::Password));
@@ -351,4 +352,44 @@ fn failed_logins_are_reported_with_their_reason() {
         login.username = format!("{}:{user}", NOW_UNIX_S - 1);
     };
     check(node, None);
+
+    // Neither of these nonces proves that the sender owns the source address.
+    let forged_nonce = |login: &mut Login| {
+        login.username = "nobody".to_owned();
+        login.nonce.reverse();
+    };
+    check(forged_nonce, None);
+    let stream_nonce = |login: &mut Login| {
+        login.username = "nobody".to_owned();
+        login.nonce = secrets(&["the first secret"]).stream_nonce("nobody", NOW_UNIX_S).into_bytes();
+    };
+    check(stream_nonce, None);
+}
+
+#[test]
+fn an_application_secret_cannot_authenticate_a_node() {
+    const SECRET: &str = "the secret of an application";
+    let mut rig = Rig::new(lone());
+    rig.server.set_application_secrets(vec![secret(SECRET)]);
+    let node = node_user(&PresenceId::from_bytes([7; 16]));
+
+    for (user, expected) in [("alice", None), (node.as_str(), Some(401))] {
+        let login = login_of(&mut rig, CLIENT, SECRET, user, NOW_UNIX_S + HOUR);
+        let (response, _) = observed(&mut rig, CLIENT, &login.request());
+        assert_eq!(error(&response), expected, "{user}");
+    }
+}
+
+#[test]
+fn only_nodes_may_use_the_default_realm_if_another_is_configured() {
+    let config = Config { realm: "turn.example.org".to_owned(), ..config(lone()) };
+    let server = StunServer::new(config, [1; 32]).expect("a valid configuration");
+    let mut rig = Rig::of(server, Rig::new(lone()).now);
+    let node = node_user(&PresenceId::from_bytes([7; 16]));
+
+    for (user, expected) in [("alice", Some(401)), (node.as_str(), None)] {
+        let login = login_as(&mut rig, CLIENT, user, NOW_UNIX_S + HOUR);
+        let (response, _) = observed(&mut rig, CLIENT, &login.request());
+        assert_eq!(error(&response), expected, "{user}");
+    }
 }

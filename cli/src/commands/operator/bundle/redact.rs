@@ -30,7 +30,10 @@ pub(super) struct Redactor {
 
 impl Redactor {
     pub(super) fn new(server: &ServerArgs) -> Self {
-        let mut known = config::secrets_of_environment();
+        // A variable can contain several secrets, one per line.
+        let variables = config::secrets_of_environment().join("\n");
+        let mut known: Vec<_> = variables.lines().map(|line| line.trim().to_owned()).collect();
+
         let mut read = |path: &Path| {
             let text = read_text(path).unwrap_or_default();
             known.extend(text.lines().map(|line| line.trim().to_owned()));

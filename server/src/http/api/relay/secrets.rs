@@ -67,6 +67,12 @@ pub(crate) struct CreatedSecret {
 pub(crate) struct SecretList {
     /// Up to four secrets, starting with the current one.
     items: Vec<SecretView>,
+    /// The number of additional secrets from `--relay-secret` and `--relay-secret-file`, which can
+    /// only be changed in the configuration. With replicated servers, this is the leader's number.
+    /// Omitted if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = 2)]
+    configured: Option<usize>,
 }
 
 impl SecretView {
@@ -93,7 +99,8 @@ pub(crate) async fn list(_: Reader, State(app): State<App>) -> Result<Json<Secre
     relay(&app)?;
     let rows = app.service.relay_secrets();
     let items = rows.iter().enumerate().map(|(at, row)| SecretView::new(row, at == 0)).collect();
-    Ok(Json(SecretList { items }))
+    let configured = app.controls.reloader().config().relay_auth.secrets.len();
+    Ok(Json(SecretList { items, configured: (configured > 0).then_some(configured) }))
 }
 
 /// Add a TURN credential secret
