@@ -76,6 +76,7 @@ fn a_server_does_not_start_with_its_secret_as_a_token() {
         (FORMER, "--admin-token-file", path),
         ("MEETPOINT_RAFT_SECRET_FILE", "--viewer-token-file", path),
         ("MEETPOINT_RAFT_SECRET_FILE", "--join-token", &secret),
+        ("MEETPOINT_RAFT_SECRET_FILE", "--relay-secret-file", path),
     ] {
         // With this address the server would not start even if it accepted the token.
         let mut serve = Command::new(meetpoint());
