@@ -262,7 +262,7 @@ pub(crate) enum Command {
     ///
     /// Exits with code 0 if the server is ready, and with code 1 otherwise.
     Healthcheck(HealthcheckArgs),
-    /// Show the effective configuration of a command.
+    /// Show the effective configuration, or import coturn's.
     Config(ConfigArgs),
     /// Generate a shell completion script.
     Completions(CompletionsArgs),

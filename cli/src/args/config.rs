@@ -27,6 +27,15 @@ pub(crate) enum ConfigCommand {
         #[command(subcommand)]
         command: ExplainedCommand,
     },
+    /// Convert a coturn configuration file.
+    ///
+    /// Prints a TOML file for `meetpoint serve --config`. Comments at the end list each line that
+    /// was not translated, and why. The output includes your shared secrets, so keep it private.
+    Import {
+        /// coturn configuration file, usually /etc/turnserver.conf.
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+    },
 }
 
 /// The command whose configuration is shown. It is not run.

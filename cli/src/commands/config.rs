@@ -2,6 +2,8 @@
 //!
 //! This module also formats command-line parsing errors.
 
+mod import;
+
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
@@ -20,7 +22,13 @@ use crate::output::table::Table;
 
 /// `meetpoint config`.
 pub(crate) fn config(args: ConfigArgs, layered: &Layered) -> Result<(), Failure> {
-    let ConfigCommand::Explain { json, command } = args.command;
+    match args.command {
+        ConfigCommand::Explain { json, command } => explain(command, json, layered),
+        ConfigCommand::Import { file } => import::run(&file),
+    }
+}
+
+fn explain(command: ExplainedCommand, json: bool, layered: &Layered) -> Result<(), Failure> {
     let settings = sorted(layered);
     let printed = if json {
         output::print(Value::Array(settings.iter().map(object).collect()))

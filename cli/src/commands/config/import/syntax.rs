@@ -1,0 +1,56 @@
+//! Splits a coturn configuration file into options.
+//!
+//! coturn accepts `key`, `key=value` and `key value`, with optional double quotes. Real files also
+//! contain single quotes, trailing comments and leading dashes copied from a command line.
+
+use meetpoint_proto::text::trim;
+
+/// An option in the file.
+pub(super) struct Line {
+    /// The line number, counted from 1.
+    pub(super) number: usize,
+    pub(super) key: String,
+    /// The value without quotes and comments.
+    pub(super) value: String,
+    /// Whether coturn would treat the removed quotes or comment as part of the value.
+    pub(super) is_ambiguous: bool,
+}
+
+pub(super) fn parse(text: &str) -> Vec<Line> {
+    let lines = text.lines().flat_map(|line| line.trim_end().split('\r'));
+    lines.zip(1..).filter_map(|(line, number)| parse_line(trim(line), number)).collect()
+}
+
+fn parse_line(line: &str, number: usize) -> Option<Line> {
+    if line.is_empty() || line.starts_with(['#', ';']) {
+        return None;
+    }
+
+    let is_separator = |c: char| c == '=' || c.is_whitespace();
+    let (key, rest) = line.split_at(line.find(is_separator).unwrap_or(line.len()));
+    let raw = rest.trim_start_matches(is_separator);
+    let value = quoted(raw).unwrap_or_else(|| without_comment(rest).trim_start_matches(is_separator));
+
+    Some(Line {
+        number,
+        key: key.trim_start_matches("--").to_owned(),
+        value: value.to_owned(),
+        is_ambiguous: raw != value && raw != format!("\"{value}\""),
+    })
+}
+
+/// Returns the text inside a pair of quotes, if nothing but a comment follows them.
+fn quoted(text: &str) -> Option<&str> {
+    let quote = text.chars().next().filter(|c| matches!(c, '"' | '\''))?;
+    let inner = &text[1..];
+    inner.match_indices(quote).find_map(|(end, _)| {
+        let after = inner[end + 1..].trim_start();
+        (after.is_empty() || after.starts_with('#')).then_some(&inner[..end])
+    })
+}
+
+/// A `#` only starts a comment after whitespace, because secrets can contain it.
+fn without_comment(text: &str) -> &str {
+    let mut candidates = text.match_indices('#').map(|(index, _)| &text[..index]);
+    candidates.find(|before| before.ends_with(char::is_whitespace)).map_or(text, str::trim_end)
+}
