@@ -1,5 +1,7 @@
 //! Reads the TOML configuration file, which uses flag names as keys.
 
+mod advice;
+
 use std::borrow::Cow;
 use std::ffi::OsString;
 use std::path::Path;
@@ -9,6 +11,7 @@ use clap::{Arg, ArgAction};
 use meetpoint_io::text_file::read_text;
 use toml::Value;
 
+use meetpoint_proto::shell;
 use meetpoint_proto::text::{trim, truth};
 
 use super::LayerError;
@@ -16,23 +19,26 @@ use super::LayerError;
 /// Reads the file.
 pub(super) fn read(path: &Path) -> Result<toml::Table, LayerError> {
     let text = read_text(path).map_err(|source| LayerError::Read { path: path.to_path_buf(), source })?;
-    text.parse::<toml::Table>().map_err(|error| {
-        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-        let line = 1 + before.matches('\n').count();
-        let advice = advice(text.lines().nth(line - 1).unwrap_or_default());
-        LayerError::Syntax { path: path.to_path_buf(), line, reason: format!("{}{advice}", error.message()) }
-    })
-}
+    let parsed = text.parse::<toml::Table>();
+    let syntax_error = |line, reason| LayerError::Syntax { path: path.to_path_buf(), line, reason };
 
-/// The likely remedy for a line that is not TOML.
-fn advice(line: &str) -> &'static str {
-    if line.contains(['\u{2018}', '\u{2019}', '\u{201C}', '\u{201D}']) {
-        "; the line contains curly quotes, which must be replaced with straight quotes"
-    } else if line.contains('\\') {
-        r"; put paths that contain backslashes in single quotes, for example 'C:\data'"
-    } else {
-        ""
+    // A short coturn file can be valid TOML.
+    if let Some((line, key)) = advice::find_coturn_option(&text)
+        && parsed.as_ref().ok().is_none_or(|table| table.contains_key(key))
+    {
+        let reason = format!(
+            "`{key}` is a coturn option; to convert a coturn configuration file, run \
+             `meetpoint config import {}`",
+            shell::path(path)
+        );
+        return Err(syntax_error(line, reason));
     }
+
+    parsed.map_err(|error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        let index = before.matches('\n').count();
+        syntax_error(index + 1, advice::explain(&text, index, error.message()))
+    })
 }
 
 /// Converts a value of the file to arguments.
@@ -54,9 +60,12 @@ pub(super) fn arguments(arg: &Arg, key: &str, value: &Value) -> Result<Vec<OsStr
         let text = match value {
             Value::String(text) => text.clone(),
             Value::Integer(number) => number.to_string(),
+            // Formatting the number would silently change a secret such as 1234e56.
+            Value::Float(_) if arg.is_hide_env_values_set() => return Err("put the value in quotes"),
             Value::Float(number) => number.to_string(),
             Value::Boolean(truth) => truth.to_string(),
-            Value::Datetime(_) | Value::Array(_) | Value::Table(_) => {
+            Value::Datetime(_) => return Err("TOML reads this as a date or time; put the value in quotes"),
+            Value::Array(_) | Value::Table(_) => {
                 return Err("expected a string, number or boolean, or a list of these");
             }
         };
