@@ -14,14 +14,16 @@ use super::heading;
 #[derive(Debug, Args)]
 pub(crate) struct ServerArgs {
     /// URL of the server (`http://HOST:PORT` or `https://HOST:PORT`).
+    ///
+    /// Defaults to the address that the local server has recorded in its data directory, or else to
+    /// `http://127.0.0.1:8080`.
     #[arg(
         long,
         env = "MEETPOINT_SERVER",
-        default_value = "http://127.0.0.1:8080",
         value_name = "URL",
         help_heading = heading::CONNECTION
     )]
-    pub(crate) server: String,
+    pub(crate) server: Option<String>,
     /// File containing the admin token.
     #[arg(
         long,
@@ -130,12 +132,22 @@ pub(crate) enum NodesCommand {
     /// Replace a machine with a newly invited one of the same name.
     ///
     /// The old machine is revoked, and its publishing grants carry over to the new one.
-    // The refusal `name_taken` of earlier releases tells the operator to delete the node.
-    #[command(alias = "delete")]
     Replace {
         #[command(flatten)]
         at: ClusterArgs,
         /// Name or ID of the node to replace.
+        #[arg(value_name = "NODE")]
+        node: String,
+    },
+    /// Remove a node and revoke its key.
+    ///
+    /// An invited machine also loses its own join token. Shared join tokens remain valid. If a new
+    /// machine has logged in under the same name, it takes over as with `meetpoint nodes replace`.
+    #[command(aliases = ["remove", "rm"])]
+    Delete {
+        #[command(flatten)]
+        at: ClusterArgs,
+        /// Name or ID of the node to remove.
         #[arg(value_name = "NODE")]
         node: String,
     },

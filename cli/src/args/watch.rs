@@ -67,14 +67,15 @@ pub(crate) struct HealthcheckArgs {
     #[arg(long, env = "MEETPOINT_SERVER", value_name = "URL", help_heading = heading::CONNECTION)]
     pub(crate) server: Option<String>,
     /// Address of the local server, as passed to `meetpoint serve --http`.
+    ///
+    /// Defaults to the address that the server has recorded in --data, or else to 127.0.0.1:8080.
     #[arg(
         long,
         env = "MEETPOINT_HTTP",
         value_name = "IP:PORT",
-        default_value = "127.0.0.1:8080",
         help_heading = heading::CONNECTION
     )]
-    pub(crate) http: SocketAddr,
+    pub(crate) http: Option<SocketAddr>,
     /// Data directory of the local server.
     ///
     /// For HTTPS, the certificate fingerprint is read from the join token in this directory.

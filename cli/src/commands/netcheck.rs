@@ -212,7 +212,7 @@ async fn udp_obstacle(to: SocketAddr, has_answered: bool) -> Option<String> {
 /// The server's public status.
 async fn status(url: &str, pin: Option<Fingerprint>, insecure_http: bool) -> Result<Value, String> {
     let server = ServerArgs {
-        server: url.to_owned(),
+        server: Some(url.to_owned()),
         admin_token_file: PathBuf::new(),
         viewer_token_file: None,
         fingerprint: pin,

@@ -4,6 +4,7 @@ use meetpoint_server::{ConfigSource, ServeConfig, Server};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::lifecycle::{self, Started};
+use super::local_server::LocalServer;
 use crate::args::ServeCommand;
 use crate::exit::Failure;
 use crate::log::LogFormat;
@@ -21,6 +22,16 @@ pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat
     let mut announcing = tokio::task::JoinSet::new();
     lifecycle::run(Some(source), async || {
         let started = start(config.clone(), log).await?;
+
+        let local = LocalServer::new(started.listening.http, started.controls.fingerprint());
+        if let Err(error) = local.save(&config.data) {
+            tracing::warn!(
+                %error,
+                "failed to record the server's address in the data directory; administrative \
+                 commands may need --server"
+            );
+        }
+
         announcing = announce::start(&args.announce, started.listening.http, &started.controls);
         Ok(started)
     })

@@ -23,6 +23,7 @@ use tokio_tungstenite::{WebSocketStream, client_async, tungstenite};
 use super::answer::parse;
 use super::problem::Problem;
 use crate::args::ServerArgs;
+use crate::commands::local_server::{DEFAULT_SERVER, LocalServer};
 use crate::exit::Failure;
 
 /// Timeout of a call. The server's own limit is shorter.
@@ -65,9 +66,17 @@ struct Page {
 impl Client {
     /// Reads the token that the call needs.
     pub(crate) fn new(args: &ServerArgs, access: Access) -> Result<Self, Failure> {
-        let server: ServerUrl = args.server.parse().map_err(|error| {
-            Failure::usage(format!("invalid --server {}: {error}", without_passwords(&args.server)))
+        let token_file = match (access, &args.viewer_token_file) {
+            (Access::Public | Access::Read, Some(file)) => file,
+            _ => &args.admin_token_file,
+        };
+        let local = if args.server.is_none() { LocalServer::find(token_file) } else { None };
+        let url = args.server.clone().or_else(|| local.as_ref().map(LocalServer::url));
+        let url = url.as_deref().unwrap_or(DEFAULT_SERVER);
+        let server: ServerUrl = url.parse().map_err(|error| {
+            Failure::usage(format!("invalid --server {}: {error}", without_passwords(url)))
         })?;
+
         let token = match (access, &args.viewer_token_file) {
             (Access::Public, _) => None,
             (Access::Read, Some(file)) => Some(read_token("--viewer-token-file", file)?),
@@ -75,7 +84,10 @@ impl Client {
                 Some(read_token("--admin-token-file", &args.admin_token_file)?)
             }
         };
-        let fingerprint = args.fingerprint.or_else(|| own_fingerprint(&server, &args.admin_token_file));
+
+        let recorded = local.and_then(|local| local.pin());
+        let fingerprint =
+            args.fingerprint.or_else(|| own_fingerprint(&server, &args.admin_token_file)).or(recorded);
         Ok(Self { server, fingerprint, insecure_http: args.insecure_http, token })
     }
 

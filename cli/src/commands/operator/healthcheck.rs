@@ -12,10 +12,10 @@ use crate::output;
 
 /// `meetpoint healthcheck`.
 pub(crate) async fn healthcheck(args: HealthcheckArgs) -> Result<(), Failure> {
-    let server = args.server.unwrap_or_else(|| format!("http://{}", reachable(args.http)));
+    let server = args.server.or_else(|| args.http.map(|http| format!("http://{}", reachable(http))));
     let server = ServerArgs {
         server,
-        // The request has no token. The path is used to find the join token beside it, for the fingerprint.
+        // The request has no token. The path locates the server's address and fingerprint.
         admin_token_file: args.data.join("admin-token"),
         viewer_token_file: None,
         fingerprint: args.fingerprint,
@@ -27,7 +27,7 @@ pub(crate) async fn healthcheck(args: HealthcheckArgs) -> Result<(), Failure> {
     let verdict = match asked {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(failure)) => Err(failure.message().to_owned()),
-        Err(_) => Err(format!("no response from {} within {:?}", server.server, args.timeout)),
+        Err(_) => Err(format!("no response from {} within {:?}", client.server, args.timeout)),
     };
     let printed = match (&verdict, args.json) {
         (_, true) => output::print(json!({ "ready": verdict.is_ok(), "reason": verdict.as_ref().err() })),

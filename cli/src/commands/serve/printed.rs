@@ -18,13 +18,11 @@ use std::time::Duration;
 use meetpoint_proto::shell;
 use meetpoint_server::{GivenToken, Info, ServeConfig};
 
+use crate::commands::local_server::{DEFAULT_DATA, DEFAULT_SERVER};
 use crate::log::LogFormat;
 use crate::output;
 use crate::output::table::LabeledList;
 
-/// The defaults with which the operator's commands find a server and its admin token.
-const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
-const DEFAULT_DATA: &str = "meetpoint-data";
 /// Pairs of digits of the fingerprint in a line, so that it fits into a narrow terminal.
 const PAIRS_PER_LINE: usize = 16;
 /// Time allowed for the first check of the server's own seed, which is normally a local request.
