@@ -20,7 +20,11 @@ const CIDR: &str = "10.0.0.0/8";
 const PLAIN_SMTP: &str = "--notify-smtp=smtp+insecure://localhost";
 
 const SERVE: &[Row] = &[
+    ("--acme", "perhaps", "true, false"),
     ("--acme-directory", "http://ca.example", "https:// URL"),
+    ("--acme-domain", "*.example.org", "wildcard names are not supported"),
+    ("--acme-http", "80", "IP:PORT or `off`"),
+    ("--turns-port", "0", "1 to 65535, or `off`"),
     ("--admin-token", "short", "16 to 256 visible ASCII characters"),
     ("--admin-token-file", "/nonexistent/file", "No such file"),
     ("--admit-relayed", "perhaps", "true, false"),
@@ -102,6 +106,10 @@ const SERVE: &[Row] = &[
     ("--relay-rate-per-user", "-5", BYTES),
     ("--relay-rate-total", "1Q", BYTES),
     ("--relay-username-anonymity", "x", SWITCH),
+    ("--relay-realm", "münchen", "printable ASCII"),
+    ("--relay-secret", "--open-join", "expected a secret"),
+    ("--relay-secret-file", "/nonexistent/file", "No such file"),
+    ("--relay-shared-ports", "1000-9000", "1 to 256 ports"),
     ("--relay-kernel", "x", SWITCH),
     ("--secret-file", "/nonexistent/file", "No such file"),
     ("--seed", "192.168.1.10:4369", "NAME@HOST:PORT"),
@@ -196,6 +204,7 @@ const SECRETS: &[&str] = &[
     "--notify-webhook-secret",
     "--admin-token",
     "--join-token",
+    "--relay-secret",
     "--seed-token",
 ];
 

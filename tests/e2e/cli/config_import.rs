@@ -1,0 +1,168 @@
+//! Tests `meetpoint config import`, and checks that the server accepts everything it prints.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::process::Command;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use meetpoint_test_support::binary::{Server, meetpoint};
+use meetpoint_test_support::command::{fails, succeeds};
+use meetpoint_test_support::port::free_ports;
+use meetpoint_test_support::turn_client::{Client, TRANSPORT};
+use meetpoint_turn::Secret;
+use meetpoint_turn::credentials::mint;
+use meetpoint_turn::message::{ALLOCATE, CREATE_PERMISSION};
+use tokio::net::UdpSocket;
+
+use super::scratch::Scratch;
+
+fn import_command(dir: &Scratch, text: impl AsRef<[u8]>) -> Command {
+    let file = dir.path().join("turnserver.conf");
+    fs::write(&file, text).expect("the file should be writable");
+
+    let mut command = Command::new(meetpoint());
+    command.args(["config", "import"]).arg(file);
+    command
+}
+
+/// Writes `meetpoint.toml` to `dir`, validates it, and returns its text and the warnings.
+fn import(dir: &Scratch, text: impl AsRef<[u8]>) -> [String; 2] {
+    let output = import_command(dir, text).output().expect("the binary should run");
+    assert!(output.status.success(), "{output:?}");
+
+    let file = dir.path().join("meetpoint.toml");
+    fs::write(&file, &output.stdout).expect("the file should be writable");
+    succeeds(Command::new(meetpoint()).args(["config", "explain", "serve", "--config"]).arg(file));
+    [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).expect("the output should be UTF-8"))
+}
+
+/// Returns the imported settings without quotes, comments and whitespace.
+fn settings(text: impl AsRef<[u8]>) -> String {
+    let [toml, _] = import(&Scratch::new(), text);
+    let settings: String = toml.lines().filter(|line| !line.starts_with('#')).collect();
+    settings.replace([' ', '"'], "")
+}
+
+/// Both arguments are space-separated lists.
+#[track_caller]
+fn check(options: &str, expected: &str) {
+    let settings = settings(options.replace(' ', "\n"));
+    for setting in expected.split(' ') {
+        assert!(settings.contains(setting), "{setting} is missing from {settings}");
+    }
+}
+
+#[test]
+fn addresses_and_limits_are_translated() {
+    check("realm=old realm=new", "relay-realm=new relay-ip=auto stun=[[::]:3478]");
+    check("external-ip=2a00::1 external-ip=20.0.0.1/10.0.0.5", "public=20.0.0.1 relay-ip=[10.0.0.5]");
+    check("external-ip=192.168.1.2 stun-only", "external-ip=192.168.1.2 relay-ip=off");
+    check(
+        "listening-ip=10.0.0.5 listening-ip=20.0.0.1",
+        "public=20.0.0.1 stun=[20.0.0.1:3478,10.0.0.5:3478]",
+    );
+    check("listening-ip=10.0.0.5 listening-ip=0.0.0.0", "stun=[0.0.0.0:3478] relay-ip=auto");
+    check("listening-port=3479 no-tcp no-tls=yes", "stun-alt-port=3480 stun-tcp=off stun-tls=off");
+    check("listening-port=443 tls-listening-port=443 no-tls=0", "stun-tcp=[[::]:3478] stun-tls=[[::]:443]");
+    check("listening-port=8080 prometheus", "http=[::]:8081 metrics=[::]:9641");
+    check("min-port=60000 max-bps=64000", "relay-ports=60000-65535 relay-rate=128000");
+    check("multiplex-peer relay-threads=4", "relay-shared-ports=3480-3487 stun-threads=4");
+    check("cert=/tls/cert.pem pkey=/tls/key.pem", "tls-cert=/tls/cert.pem tls-key=/tls/key.pem");
+}
+
+#[test]
+fn peer_rules_keep_their_meaning() {
+    check("denied-peer-ip=20.0.0.1-20.0.0.4", "deny-peer=[20.0.0.1/32,20.0.0.2/31,20.0.0.4/32]");
+    check(
+        "denied-peer-ip=10.0.0.0-10.0.0.7 allowed-peer-ip=10.0.0.2",
+        "allow-peer=[10.0.0.2/32] deny-peer=[10.0.0.0/31,10.0.0.3/32,10.0.0.4/30]",
+    );
+    check("denied-peer-ip=10.0.0.4/31 external-ip=20.0.0.1/10.0.0.5", "deny-peer=[10.0.0.4/32]");
+    check("allowed-peer-ip=126.0.0.0-127.255.255.255", "allow-peer=[126.0.0.0/8]");
+    check("denied-peer-ip=::ffff:0.0.0.0-::ffff:255.255.255.255 denied-peer-ip=::1", "deny-peer=[::1/128]");
+    check("denied-peer-ip=0.0.0.0", "deny-peer=[0.0.0.0/0,::/0]");
+}
+
+#[test]
+fn formatting_does_not_change_the_result() {
+    let expected = settings("static-auth-secret=0123456789#abcdef==\nuser-quota=12\nno-tcp");
+    assert!(expected.contains("relay-secret=[0123456789#abcdef==]"), "{expected}");
+
+    for text in [
+        &b"\xEF\xBB\xBFstatic-auth-secret = \"0123456789#abcdef==\"\r\n\r\n\tuser-quota 12 \r\nno-tcp=1\r\n"
+            [..],
+        b"# f\xFCr\nstatic-auth-secret='0123456789#abcdef==' # it's new\n--user-quota=12 # calls\nno-tcp # x",
+    ] {
+        assert_eq!(settings(text), expected);
+    }
+}
+
+#[test]
+fn untranslated_lines_are_listed_without_passwords() {
+    let lines = [
+        ("user=alice:hunter2hunter2", "relay users set alice"),
+        ("psql-userdb=\"host=db password=hunter2\"", "databases are not imported"),
+        ("static-auth-secret:hunter2", "unknown option"),
+        ("static-auth-secret=${SHARED_TURN_SECRET}", "placeholder"),
+        ("static-auth-secret=", "is empty"),
+        ("no-auth", "requires credentials"),
+        ("total-quota=0", "cannot be disabled"),
+        ("listening-port=70000", "70000"),
+        ("denied-peer-ip=10.0.0.9-10.0.0.1", "ascending"),
+        ("cert=/tls/cert.pem", "both be set"),
+    ];
+    let [toml, warnings] = import(&Scratch::new(), lines.map(|(line, _)| line).join("\n"));
+
+    for (number, (_, reason)) in (1..).zip(lines) {
+        let label = format!("line {number} (");
+        assert!(toml.contains(&label), "{label} is missing from {toml}");
+        assert!(warnings.lines().any(|line| line.contains(&label) && line.contains(reason)), "{warnings}");
+    }
+    assert!(!toml.contains("hunter2") && !warnings.contains("hunter2"), "{toml}");
+}
+
+#[test]
+fn unusable_files_are_rejected() {
+    let dir = Scratch::new();
+    fails(&mut import_command(&dir, "TURNSERVER_ENABLED=1"), "no coturn options");
+
+    let rules: Vec<String> = (1..300).map(|number| format!("denied-peer-ip=2a00:{number}::1")).collect();
+    fails(&mut import_command(&dir, rules.join("\n")), "use fewer");
+}
+
+#[tokio::test]
+async fn the_imported_server_relays_with_the_same_secrets_and_rules() {
+    const SECRETS: [&str; 2] = ["first-application-secret", r#"second,"application"\secret"#];
+    let dir = Scratch::new();
+    let port = free_ports(2);
+    let [first, second] = SECRETS;
+    let text = format!(
+        "listening-ip=127.0.0.1\nlistening-port={port}\nno-tls\nrealm=turn.example.org\n\
+         static-auth-secret={first}\nstatic-auth-secret={second}\nuser-quota=1\n\
+         allow-loopback-peers\ndenied-peer-ip=127.0.0.0-127.255.255.255\nallowed-peer-ip=127.0.0.2"
+    );
+    import(&dir, text);
+
+    let mut command = Command::new(meetpoint());
+    command.current_dir(dir.path());
+    let flags = ["--config", "meetpoint.toml", "--http", "127.0.0.1:0"];
+    let _server = Server::start(command, &dir.path().join("data"), &flags);
+    let relay = SocketAddr::from(([127, 0, 0, 1], port));
+    let peer = UdpSocket::bind("127.0.0.2:0").await.expect("loopback should be available");
+    let now_unix_s = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock should be set").as_secs();
+
+    for (secret, user) in SECRETS.into_iter().zip(["@anna:example.org", "bob"]) {
+        let secret = Secret::new(secret.as_bytes()).expect("the secret should be valid");
+        let (username, password) = mint(&secret, user, now_unix_s + 3600);
+        let mut client = Client::with(relay, &username, &password).await;
+        let relayed = client.allocate().await;
+
+        assert_eq!(client.code(CREATE_PERMISSION, &[], "127.0.0.3:9".parse().ok()).await, Some(403));
+        assert_eq!(client.code(CREATE_PERMISSION, &[], peer.local_addr().ok()).await, None);
+        peer.send_to(b"hello", relayed).await.expect("the datagram should be sent");
+        assert_eq!(client.data().await, b"hello");
+
+        let mut over_quota = Client::with(relay, &username, &password).await;
+        assert_eq!(over_quota.code(ALLOCATE, &[TRANSPORT], None).await, Some(486));
+    }
+}
