@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use meetpoint_lab::Process;
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint, send_signal};
+use meetpoint_test_support::command::{fails, succeeds};
 use nix::pty::{Winsize, openpty};
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -259,12 +260,35 @@ fn a_replaced_machine_hands_on_its_name_and_grant() {
     assert!(operate(&["nodes", "replace", "home"]).status.success());
     assert_eq!(of_old.wait(STEP_TIMEOUT).expect("it ends").code(), Some(3));
     assert_eq!(old.complaint(&["offers"]).0, Some(3));
+
+    let replace_again = || succeeds(&mut cluster.operator(&["nodes", "replace", "home"]));
+    assert!(replace_again().contains("already replaced"));
     let _up = new.up(&[]);
-    let again = operate(&["nodes", "replace", "home"]);
-    assert!(String::from_utf8_lossy(&again.stderr).contains("no_successor"), "{again:?}");
+    assert!(replace_again().contains("already replaced"));
+    fails(&mut cluster.operator(&["nodes", "replace", "hoem"]), "not found");
+
     assert_eq!(grants()[0]["max_addresses"], 3);
     assert!(operate(&["publish", "deny", "home"]).status.success());
     assert_eq!(grants()[0], Value::Null);
+}
+
+#[test]
+fn deleting_a_machine_locks_it_out_but_not_its_successor() {
+    let cluster = Cluster::start();
+    let delete = || cluster.operator(&["nodes", "delete", "home"]);
+    let old = cluster.invited("home");
+    let _old_up = old.up(&[]);
+    fails(&mut cluster.operator(&["nodes", "replace", "home"]), "no_successor");
+
+    let new = cluster.invited("home");
+    succeeds(&mut delete());
+    assert_eq!(old.complaint(&["offers"]).0, Some(3));
+    let mut new_up = new.up(&[]);
+
+    assert!(succeeds(&mut delete()).contains("removed home"));
+    assert_eq!(new_up.wait(STEP_TIMEOUT).expect("it exits").code(), Some(3));
+    assert_eq!(new.complaint(&["offers"]).0, Some(3));
+    fails(&mut delete(), "not found");
 }
 
 /// The machine would try to reach itself.

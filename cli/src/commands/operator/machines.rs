@@ -1,5 +1,7 @@
-//! Implements the `pending`, `approve`, `deny`, `replace`, `set` and `rename` subcommands of
-//! `meetpoint nodes`.
+//! Implements the `pending`, `approve`, `deny`, `replace`, `delete`, `set` and `rename` subcommands
+//! of `meetpoint nodes`.
+
+mod removal;
 
 use meetpoint_io::date;
 use meetpoint_io::http::Method;
@@ -40,7 +42,8 @@ pub(super) async fn run(command: NodesCommand) -> Result<(), Failure> {
         }
         NodesCommand::Approve { at, machine } => decide(&at, &machine, "approve", "approved").await,
         NodesCommand::Deny { at, machine } => decide(&at, &machine, "deny", "denied").await,
-        NodesCommand::Replace { at, node } => replace(&at, &node).await,
+        NodesCommand::Replace { at, node } => removal::replace(&at, &node).await,
+        NodesCommand::Delete { at, node } => removal::delete(&at, &node).await,
         NodesCommand::Set { at, node, attributes, clear } => set(&at, &node, &attributes, clear).await,
         NodesCommand::Rename { at, node, name } => rename(&at, &node, &name).await,
     }
@@ -86,17 +89,6 @@ fn waiting<'a>(list: &'a [PendingMachine], word: &str) -> Result<&'a PendingMach
             several.iter().map(|machine| described(machine)).collect::<Vec<_>>().join(", ")
         ))),
     }
-}
-
-async fn replace(at: &ClusterArgs, word: &str) -> Result<(), Failure> {
-    let client = Client::new(&at.server, Access::Change)?;
-    let nodes = cluster_path(at, "nodes");
-    let list: Vec<Node> = parse(&client.list(&nodes, PAGE_SIZE).await?)?;
-    let Node { id, name, .. } = named(&list, word)?;
-    client.call(Method::POST, &format!("{nodes}/{}/replace", segment(id)), None).await?;
-    show(&at.server, &json!({ "id": id, "name": name, "replaced": true }), || {
-        format!("{name} is ready to be replaced; run `meetpoint up` on the new machine")
-    })
 }
 
 async fn set(at: &ClusterArgs, word: &str, attributes: &AttributeArgs, clear: bool) -> Result<(), Failure> {

@@ -1,0 +1,116 @@
+//! Implements `meetpoint nodes replace` and `meetpoint nodes delete`.
+
+use meetpoint_io::date;
+use meetpoint_io::http::Method;
+use meetpoint_proto::url::segment;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::args::ClusterArgs;
+use crate::commands::operator::answer::parse;
+use crate::commands::operator::client::{Access, Client};
+use crate::commands::operator::node::{Node, is_id_or_name, named};
+use crate::commands::operator::tokens::Token;
+use crate::commands::operator::{PAGE_SIZE, cluster_path, show};
+use crate::exit::Failure;
+
+/// A `node.replace` entry in the audit log.
+#[derive(Deserialize)]
+struct Replacement {
+    at_unix_ms: i64,
+    /// The old node, as `CLUSTER/ID`.
+    target: String,
+    detail: Successor,
+}
+
+#[derive(Deserialize)]
+struct Successor {
+    name: String,
+    join_token: String,
+}
+
+/// `meetpoint nodes replace`. Repeating the command succeeds without changing anything.
+pub(super) async fn replace(at: &ClusterArgs, word: &str) -> Result<(), Failure> {
+    let client = Client::new(&at.server, Access::Change)?;
+    let nodes: Vec<Node> = parse(&client.list(&cluster_path(at, "nodes"), PAGE_SIZE).await?)?;
+
+    let (current, failure) = match named(&nodes, word) {
+        Ok(node) => match hand_over(&client, at, node).await {
+            Err(failure) if lacks_successor(&failure) => (Some(node), failure),
+            result => return result,
+        },
+        Err(failure) => (None, failure),
+    };
+
+    let (id, earlier) = earlier_replacement(&client, at, word, current).await.ok_or(failure)?;
+    let name = &earlier.detail.name;
+    show(&at.server, &json!({ "id": id, "name": name, "replaced": true, "changed": false }), || {
+        format!(
+            "{name} was already replaced at {}, so nothing was changed; to replace it again, first \
+             invite another machine and log it in with `--name {name}`",
+            date::utc(earlier.at_unix_ms)
+        )
+    })
+}
+
+/// `meetpoint nodes delete`.
+pub(super) async fn delete(at: &ClusterArgs, word: &str) -> Result<(), Failure> {
+    let client = Client::new(&at.server, Access::Change)?;
+    let nodes_path = cluster_path(at, "nodes");
+    let nodes: Vec<Node> = parse(&client.list(&nodes_path, PAGE_SIZE).await?)?;
+    let node = named(&nodes, word)?;
+
+    // In earlier releases, the `name_taken` error tells the operator to delete the old node.
+    match hand_over(&client, at, node).await {
+        Err(failure) if lacks_successor(&failure) => {}
+        result => return result,
+    }
+
+    let tokens_path = cluster_path(at, "join-tokens");
+    let tokens: Vec<Token> = parse(&client.list(&tokens_path, PAGE_SIZE).await?)?;
+    let own_token = tokens.iter().find(|token| token.machine && node.join_token.as_ref() == Some(&token.id));
+    let (path, revoked) = match own_token {
+        Some(token) => (format!("{tokens_path}/{}/nodes", segment(&token.id)), "key and join token"),
+        None => (format!("{nodes_path}/{}", segment(&node.id)), "key"),
+    };
+    client.delete(&path).await?;
+
+    show(&at.server, &json!({ "id": node.id, "name": node.name, "removed": true }), || {
+        format!("removed {} and revoked its {revoked}", node.name)
+    })
+}
+
+/// Transfers a node's name to the machine that has logged in under it, and prints the result.
+async fn hand_over(client: &Client, at: &ClusterArgs, node: &Node) -> Result<(), Failure> {
+    let Node { id, name, .. } = node;
+    let path = format!("{}/{}/replace", cluster_path(at, "nodes"), segment(id));
+    client.call(Method::POST, &path, None).await?;
+
+    show(&at.server, &json!({ "id": id, "name": name, "replaced": true, "changed": true }), || {
+        format!("{name} is ready to be replaced; run `meetpoint up` on the new machine")
+    })
+}
+
+fn lacks_successor(failure: &Failure) -> bool {
+    failure.message().contains("[no_successor]")
+}
+
+/// Finds the latest replacement of the node `word`, and returns it with the old node's ID. If a
+/// node currently has that name, it must be the successor. An unreadable audit log counts as empty.
+async fn earlier_replacement(
+    client: &Client,
+    at: &ClusterArgs,
+    word: &str,
+    current: Option<&Node>,
+) -> Option<(String, Replacement)> {
+    let entries = client.list("/v1/audit?action=node.replace", PAGE_SIZE).await.ok()?;
+    let entries: Vec<Replacement> = parse(&entries).ok()?;
+
+    entries.into_iter().rev().find_map(|entry| {
+        let (cluster, id) = entry.target.split_once('/')?;
+        let is_match = cluster.eq_ignore_ascii_case(&at.cluster)
+            && is_id_or_name(word, id, &entry.detail.name)
+            && current.is_none_or(|node| node.join_token.as_ref() == Some(&entry.detail.join_token));
+        is_match.then_some((id.to_owned(), entry))
+    })
+}
