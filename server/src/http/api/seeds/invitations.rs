@@ -26,7 +26,7 @@ use crate::util::random;
 pub(crate) struct NewSeedInvitation {
     /// The seed's name. If a seed with this name already exists, it is replaced when the invitation
     /// is used.
-    #[schema(example = "cloud")]
+    #[schema(pattern = "^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$", example = "cloud")]
     name: String,
     /// The machine's public IP address or DNS name. If set, this server connects to the seed. If
     /// omitted, the seed connects to this server.
@@ -46,7 +46,7 @@ pub(crate) struct NewSeedInvitation {
     /// The number of allocations at which the seed's relay is considered full. Omit the field to
     /// keep the current value, or send 0 to clear it.
     #[serde(default, deserialize_with = "number::whole")]
-    #[schema(example = 5000)]
+    #[schema(format = Int64, maximum = 4_294_967_295_u32, example = 5000)]
     capacity: Option<u32>,
 }
 
@@ -135,15 +135,23 @@ pub(crate) async fn create(
     Ok((StatusCode::CREATED, Json(created)))
 }
 
-/// The `docker run` command for a seed. A non-default port is passed to the image's health check, and a port
-/// below 1024 needs root on the host's network.
+/// The `docker run` command for a seed. A non-default port is passed to the image's health check.
+/// A port below 1024 requires a capability, and Docker only grants capabilities to root. Root
+/// then needs two more capabilities, because the files in the volume belong to the image's user.
 fn docker_line(invitation: &str, port: Option<u16>) -> String {
     let other = port.filter(|port| *port != default_port());
     let health =
         other.map(|port| format!(" --env MEETPOINT_SERVER=http://127.0.0.1:{port}")).unwrap_or_default();
-    let user = if other.is_some_and(|port| port < 1024) { " --user 0" } else { "" };
+    let is_privileged = other.is_some_and(|port| port < 1024);
+    let user = if is_privileged {
+        " --user 0 --cap-add NET_BIND_SERVICE --cap-add CHOWN --cap-add DAC_OVERRIDE"
+    } else {
+        ""
+    };
+
     format!(
-        "docker run --detach --name meetpoint-seed --restart unless-stopped --network host --volume meetpoint-seed:/data{health}{user} \
-         meetpoint seed {invitation}"
+        "docker run --detach --name meetpoint-seed --restart unless-stopped --network host \
+         --read-only --cap-drop ALL --security-opt no-new-privileges \
+         --volume meetpoint-seed:/data{health}{user} meetpoint seed {invitation}"
     )
 }
