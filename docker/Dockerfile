@@ -75,7 +75,7 @@ VOLUME /data
 # omitted because there are too many to list.
 EXPOSE 8080/tcp 3478/udp 3478/tcp 3479/udp 5349/tcp
 
-# Checks that the server at http://127.0.0.1:8080, or at MEETPOINT_SERVER if set, is ready.
+# Checks that the server in this container, or the one at MEETPOINT_SERVER if set, is ready.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10s --retries=3 CMD ["meetpoint", "healthcheck"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["meetpoint"]

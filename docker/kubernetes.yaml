@@ -5,9 +5,10 @@
 #   kubectl apply --filename docker/kubernetes.yaml
 #   kubectl exec meetpoint-0 -- meetpoint servers
 #
-# The pods use host networking, so that STUN and the relay are reachable from outside Kubernetes. To
-# serve nodes outside your private network, also set MEETPOINT_SEEDS. If the hosts are behind a 1:1
-# NAT, set MEETPOINT_EXTERNAL_IP as well.
+# The pods use host networking, so that STUN and the relay are reachable from outside Kubernetes. On
+# each host, allow inbound traffic to the `ports` listed below, but keep the Raft port private. To
+# serve clients outside your private network, also set MEETPOINT_SEEDS. For hosts behind a 1:1 NAT
+# and for port 443, see docs/guides/deployment.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -56,10 +57,23 @@ spec:
               value: meetpoint-0.meetpoint-servers:8081,meetpoint-1.meetpoint-servers:8081,meetpoint-2.meetpoint-servers:8081
             - name: MEETPOINT_RAFT_SECRET_FILE
               value: /etc/meetpoint/servers-secret
+            - name: MEETPOINT_RELAY_IP
+              value: auto
+            - name: MEETPOINT_RELAY_SHARED_PORTS
+              value: 49152-49155
+            - name: MEETPOINT_ADMIT_RELAYED
+              value: "true"
           ports:
             - {name: http, containerPort: 8080}
             - {name: raft, containerPort: 8081}
             - {name: stun, containerPort: 3478, protocol: UDP}
+            - {name: stun-alt, containerPort: 3479, protocol: UDP}
+            - {name: turn-tcp, containerPort: 3478}
+            - {name: turn-tls, containerPort: 5349}
+            - {name: relay-0, containerPort: 49152, protocol: UDP}
+            - {name: relay-1, containerPort: 49153, protocol: UDP}
+            - {name: relay-2, containerPort: 49154, protocol: UDP}
+            - {name: relay-3, containerPort: 49155, protocol: UDP}
           # The server checks its database before it responds, which can take a while if the
           # database is large.
           startupProbe:
@@ -111,7 +125,7 @@ metadata:
 spec:
   selector: {app: meetpoint}
   ports:
-    - {name: meetpoint, port: 8080}
+    - {name: meetpoint, port: 8080, targetPort: http}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
