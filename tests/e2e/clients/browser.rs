@@ -78,6 +78,24 @@ pub(crate) fn start(host: &Host, profile: &std::path::Path, page: &str, fingerpr
     Process::spawn("chromium", &mut command).expect("it starts")
 }
 
+/// Makes one call for each entry of `servers`, and returns the outcomes. `browse` must open the
+/// given URL in a browser on `host`.
+pub(crate) fn make_calls(host: &Host, servers: Value, browse: impl FnOnce(&str) -> Process) -> Value {
+    let listener =
+        host.run_in(|| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).expect("the host").expect("a port");
+    let page = format!("http://{}/", listener.local_addr().expect("an address"));
+    let (sender, outcomes) = channel();
+    thread::spawn(move || serve(&listener, &move || servers.clone(), &sender));
+
+    let mut browser = browse(&page);
+    let outcomes =
+        outcomes.recv_timeout(BROWSER_TIMEOUT).unwrap_or_else(|_| panic!("no outcome\n{}", browser.output()));
+
+    // The browser writes to its profile until it exits.
+    let _ = browser.terminate();
+    outcomes
+}
+
 /// Checks the statistics of both sides: each must have used the relay, over this protocol.
 pub(crate) fn judge(outcome: &Value, protocol: &str) -> Outcome {
     let wanted = json!({ "local": "relay", "remote": "relay", "protocol": protocol });
@@ -115,17 +133,8 @@ fn check(name: &str, path: RelayPath) {
         })
         .chain([json!({ "iceServers": minted["iceServers"] })])
         .collect();
-    let listener =
-        host.run_in(|| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).expect("the host").expect("a port");
-    let page = format!("http://{}/", listener.local_addr().expect("an address"));
-    let (sender, outcomes) = channel();
-    thread::spawn(move || serve(&listener, &move || servers.clone(), &sender));
     let profile = tempfile::tempdir().expect("a directory");
-    let mut browser = start(&host, profile.path(), &page, &rig.fingerprint());
-    let outcomes =
-        outcomes.recv_timeout(BROWSER_TIMEOUT).unwrap_or_else(|_| panic!("no outcome\n{}", browser.output()));
-    // The browser writes to its profile until it exits.
-    let _ = browser.terminate();
+    let outcomes = make_calls(&host, servers, |page| start(&host, profile.path(), page, &rig.fingerprint()));
     let unchanged = &outcomes[TRANSPORTS.len()];
     let is_relayed = (0..2_usize).all(|side| unchanged["selected"][side]["local"] == "relay");
     assert!(is_relayed, "with `iceServers` as they come: {unchanged}");
@@ -135,4 +144,41 @@ fn check(name: &str, path: RelayPath) {
         table.row(&[&format!("`{}`", url.replace("ADDR", "HOST")), shows], &judge(&outcomes[at], protocol));
     }
     table.hold();
+}
+
+/// Each side has an allocation for each transport, so many of them have the same relayed address.
+/// DTLS would fail if the relay connected the wrong sides.
+#[test]
+fn concurrent_calls_share_two_relay_ports() {
+    const NAME: &str = "concurrent_calls_share_two_relay_ports";
+    if !is_installed(browser::PROGRAM) {
+        return skip(NAME, "needs a browser: on Debian, apt-get install chromium");
+    }
+    let flags = ["--relay-shared-ports", "61000-61001"];
+    let Some(mut rig) = Rig::start(NAME, RelayPath::Process, &[], &flags) else { return };
+    let (host, _) = rig.public_host();
+
+    let addr = SERVER_ADDRS[0].to_string();
+    let urls = TRANSPORTS.map(|(url, _)| url.replace("ADDR", &addr));
+    let callee_kinds = ["relay", "relay", "relay", "relay", "direct", "direct"];
+    let call = |(number, kind): (usize, &&str)| {
+        let credential = rig.credential(&format!("user{number}"));
+        let relay =
+            json!({ "urls": urls, "username": credential.username, "credential": credential.password });
+        let callee =
+            (*kind == "direct").then(|| json!({ "iceServers": [{ "urls": format!("stun:{addr}") }] }));
+        json!({ "iceServers": [relay], "callee": callee, "timeout_ms": 90_000 })
+    };
+    let calls = callee_kinds.iter().enumerate().map(call).collect();
+
+    let profile = tempfile::tempdir().expect("a directory");
+    let outcomes = make_calls(&host, calls, |page| start(&host, profile.path(), page, &rig.fingerprint()));
+
+    for (number, kind) in callee_kinds.into_iter().enumerate() {
+        let selected = &outcomes[number]["selected"];
+        assert_eq!(selected[0]["local"], "relay", "{outcomes}");
+        assert_eq!(selected[1]["local"] == "relay", kind == "relay", "{outcomes}");
+    }
+    let (status, checks) = rig.server.operate(rig.lab.server(), "GET", "/readyz", "");
+    assert_eq!(status, 200, "{checks}");
 }

@@ -1,61 +1,20 @@
 //! The deployment files. Each test of several servers starts the real binary three times, with the commands and the environment of one
-//! file; only addresses and folders are replaced.
+//! file; only addresses and folders are replaced. `clients::deployments` tests their relays.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output};
 
 use meetpoint_lab::Process;
 use meetpoint_test_support::address::free_address;
 use meetpoint_test_support::binary::{STEP_TIMEOUT, meetpoint};
-use meetpoint_test_support::command::succeeds;
+use meetpoint_test_support::command::{started, succeeds};
 use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
 use serde_json::Value;
 use yaml_serde::Value as Yaml;
 
-type Environment = BTreeMap<String, String>;
-
-/// The arguments and the environment of one server.
-struct Launch {
-    args: Vec<String>,
-    env: Environment,
-}
-
-fn file(name: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker").join(name);
-    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
-
-/// All documents of a YAML file, with `<<` resolved.
-fn documents(name: &str) -> Vec<Yaml> {
-    let parse = |document| {
-        let mut value: Yaml = yaml_serde::from_str(document).expect("YAML");
-        value.apply_merge().expect("merges");
-        value
-    };
-    file(name).split("\n---\n").map(parse).collect()
-}
-
-fn text(value: &Yaml) -> String {
-    value.as_str().unwrap_or_else(|| panic!("{value:?} is no text")).to_owned()
-}
-
-fn list(value: &Yaml) -> Vec<String> {
-    value.as_sequence().into_iter().flatten().map(text).collect()
-}
-
-/// The variables of a file for systemd or `docker run --env-file`.
-fn variables(text: &str) -> Environment {
-    let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let pair = |line: &str| line.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
-    lines.map(|line| pair(line).unwrap_or_else(|| panic!("{line}"))).collect()
-}
-
-/// The hosts of a list of addresses.
-fn hosts(env: &Environment) -> Vec<String> {
-    let join = env.get("MEETPOINT_JOIN").expect("a list of servers");
-    join.split(',').map(|addr| addr.rsplit_once(':').expect("a port").0.to_owned()).collect()
-}
+use crate::common::deployment_files::{
+    Environment, Launch, by_unit, by_variables, documents, hosts, pods, text,
+};
 
 /// Three servers with folders and addresses of their own.
 struct Deployment {
@@ -86,7 +45,8 @@ impl Deployment {
         self.ips[number].clone()
     }
 
-    /// Starts all servers, kills the leader, and checks that no change is lost.
+    /// Starts all servers, kills the leader, and checks that no change is lost and that nodes can
+    /// still connect.
     fn check(mut self, plans: Vec<Launch>) {
         let hosts = hosts(&plans[0].env);
         assert_eq!((plans.len(), hosts.len()), (3, 3));
@@ -111,23 +71,42 @@ impl Deployment {
         self.until("both changes", &["tokens", "list"], |tokens| {
             ["before", "after"].iter().all(|label| tokens.iter().any(|token| token["label"] == *label))
         });
+
+        self.connect_nodes([(lost + 1) % 3, (lost + 2) % 3]);
     }
 
-    fn start(&self, number: usize, plan: Launch, hosts: &[String]) -> Process {
-        let (ip, etc) = (self.ip(number), self.etc().display().to_string());
+    /// Joins one node through each of these servers, and has one ping the other.
+    fn connect_nodes(&self, servers: [usize; 2]) {
+        let [mut alice, mut bob] = servers.map(|number| {
+            let token = self.folder.path().join(format!("{number}/meetpoint-data/join-token"));
+            let mut command = Command::new(meetpoint());
+            command.env_clear().env("HOME", self.folder.path()).current_dir(self.folder.path());
+            command.env("MEETPOINT_JOIN_TOKEN", std::fs::read_to_string(token).expect("a token"));
+            command.env("MEETPOINT_RENDEZVOUS", format!("https://{}:8080", self.ip(number)));
+            command
+        });
+
+        let _bob = started(bob.args(["node", "--name=bob"]), "joined");
+        alice.args(["ping", "bob", "--count=1"]);
+        poll(STEP_TIMEOUT * 2, POLL_INTERVAL, || {
+            let output = alice.output().expect("it runs");
+            output.status.success().then_some(()).ok_or_else(|| format!("{output:?}"))
+        });
+    }
+
+    fn start(&self, number: usize, mut plan: Launch, hosts: &[String]) -> Process {
+        let ip = self.ip(number);
+        plan.relocate(hosts, &self.ips, &self.etc());
+
         // By default a server listens on all addresses, which here are also those of the others.
         let listen = [("MEETPOINT_HTTP", 8080), ("MEETPOINT_STUN", 3478)];
         let mut env: Environment =
             listen.map(|(name, port)| (name.to_owned(), format!("{ip}:{port}"))).into_iter().collect();
-        for (name, mut value) in plan.env {
-            for (other, host) in hosts.iter().enumerate() {
-                value = value.replace(&format!("{host}:"), &format!("{}:", self.ip(other)));
-                if value == *host {
-                    value = self.ip(other);
-                }
-            }
-            env.insert(name, value.replace("/etc/meetpoint", &etc).replace("/run/secrets", &etc));
+        env.extend(plan.env);
+        if let Some(relay_ip) = env.get_mut("MEETPOINT_RELAY_IP").filter(|value| *value == "auto") {
+            *relay_ip = ip;
         }
+
         let data = self.folder.path().join(number.to_string());
         std::fs::create_dir(&data).expect("a directory");
         let mut command = Command::new(meetpoint());
@@ -158,30 +137,6 @@ impl Deployment {
             Err(format!("no {what}:{}", logs.collect::<String>()))
         })
     }
-}
-
-/// Derives three servers from the file of the first, by replacing its own address.
-fn by_variables(name: &str, more: &Environment) -> Vec<Launch> {
-    let first = variables(&file(name));
-    let hosts = hosts(&first);
-    let of = |host: &String| {
-        let own = first.iter().map(|(name, value)| {
-            let is_shared = value.contains(',');
-            (name.clone(), if is_shared { value.clone() } else { value.replace(&hosts[0], host) })
-        });
-        Launch { args: vec!["serve".to_owned()], env: own.chain(more.clone()).collect() }
-    };
-    hosts.iter().map(of).collect()
-}
-
-/// The variables that the systemd drop-in for several servers sets.
-fn by_unit() -> Environment {
-    let unit = file("several.conf");
-    let set =
-        unit.lines().filter_map(|line| line.strip_prefix("Environment=")).collect::<Vec<_>>().join("\n");
-    let credential = "LoadCredential=servers-secret:/etc/meetpoint/servers-secret";
-    assert!(unit.lines().any(|line| line == credential), "{unit}");
-    variables(&set.replace("/run/credentials/%n/", "/etc/meetpoint/"))
 }
 
 #[test]
@@ -224,45 +179,23 @@ fn servers_of_an_isolated_network_are_one_service() {
     site.check(by_variables("airgap.env", &by_unit()));
 }
 
-/// The variables of a pod: `$(NAME)` stands for an earlier one.
-fn of_pod(env: &Yaml, name: &str, host: &str) -> Environment {
-    let mut known = Environment::new();
-    for variable in env.as_sequence().expect("variables") {
-        let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
-            Some("status.podIP") => host.to_owned(),
-            Some("metadata.name") => name.to_owned(),
-            Some(other) => panic!("{other}"),
-            None => known.iter().fold(text(&variable["value"]), |value, (name, known)| {
-                value.replace(&format!("$({name})"), known)
-            }),
-        };
-        known.insert(text(&variable["name"]), value);
-    }
-    known
-}
-
 #[test]
 fn kubernetes_starts_three_servers() {
-    let objects = documents("kubernetes.yaml");
-    let of = |kind: &str| objects.iter().find(|object| object["kind"] == kind).expect("an object");
-    let set = &of("StatefulSet")["spec"];
-    let container = &set["template"]["spec"]["containers"][0];
-    assert_eq!(text(&container["image"]), format!("meetpoint:{}", env!("CARGO_PKG_VERSION")));
-    let (name, domain) = (text(&of("StatefulSet")["metadata"]["name"]), text(&set["serviceName"]));
-    let pods = 0..set["replicas"].as_u64().expect("a number");
-    let plan = |pod| {
-        let (name, host) = (format!("{name}-{pod}"), format!("{name}-{pod}.{domain}"));
-        Launch { args: list(&container["args"]), env: of_pod(&container["env"], &name, &host) }
-    };
-    Deployment::new().check(pods.map(plan).collect());
+    Deployment::new().check(pods());
 }
 
 #[test]
 fn compose_passes_on_every_setting_of_the_server() {
     let settings = succeeds(Command::new(meetpoint()).env_clear().args(["config", "explain", "serve"]));
-    let variables: Vec<&str> =
+    let mut variables: Vec<&str> =
         settings.split_whitespace().filter(|word| word.starts_with("MEETPOINT_")).collect();
     assert!(variables.contains(&"MEETPOINT_SEEDS"), "{settings}");
+
+    let tracing = include_str!("../../../docs/guides/traces.md").split('`');
+    variables.extend(tracing.filter(|word| word.starts_with("OTEL_") && !word.contains(['*', '='])));
+    variables.extend(["HTTPS_PROXY", "https_proxy", "http_proxy", "ALL_PROXY", "NO_PROXY", "no_proxy"]);
+    variables.extend(["SSL_CERT_FILE", "SSL_CERT_DIR"]);
+
     for name in ["compose.yaml", "compose.bridge.yaml"] {
         let compose = documents(name).remove(0);
         let passed = &compose["services"]["server"]["environment"];

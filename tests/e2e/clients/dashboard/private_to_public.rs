@@ -3,7 +3,6 @@
 //! The server runs in Docker without flags. Alice and bob embed the SDK, and stream over a company network between two sites, each of
 //! which has a NAT towards the internet. A browser registers a seed in `/docs`. Carol then joins from outside and connects to both.
 
-mod engine;
 mod program;
 
 use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS, SERVER_ADDRS_V6};
@@ -13,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::cdp::Page;
 use super::{docs, has_browser};
-use engine::Engine;
+use crate::clients::engine::Engine;
 use program::Program;
 
 /// The address of the lab's public machine on the company network, if it runs the server.

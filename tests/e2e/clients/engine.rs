@@ -66,8 +66,10 @@ impl Engine {
         succeeds(&mut self.shell(&line)).trim().to_owned()
     }
 
-    fn shell(&self, line: &str) -> Command {
+    /// A shell command that uses this engine. It does not inherit this machine's proxy settings.
+    pub(super) fn shell(&self, line: &str) -> Command {
         let mut shell = Command::new("sh");
+        shell.env_clear().envs(std::env::vars_os().filter(|(name, _)| name == "PATH"));
         shell.env("DOCKER_HOST", &self.socket).args(["-c", line]);
         shell
     }
