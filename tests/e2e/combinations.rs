@@ -33,12 +33,13 @@ use pace::Pace;
 use runner::{Runner, variable};
 
 /// The cases of the default run. They include each deployment and each node network.
-const SUBSET: [&str; 6] = [
+const SUBSET: [&str; 7] = [
     "public/nat/block-udp-node-20s",
     "own-address/no-udp/kill-server-20s",
     "one-seed/symmetric/power-off-seed-45s",
     "two-seeds/port-443/kill-seed-20s",
     "replicated/nat64/reload-follower+drain-follower-5s",
+    "shared-ports/symmetric/kill-follower-5s",
     "nginx/proxy/stop-nginx-2s",
 ];
 

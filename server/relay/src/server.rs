@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use meetpoint_proto::{AddressClass, addr};
 use meetpoint_turn::{Cidr, Limits, ListenerId, ListenerRole, RelayConfig, RelayIp, StreamListener};
@@ -21,7 +22,10 @@ use crate::keys::RelayKeys;
 use crate::sockets::{Sockets, StunSocket};
 use crate::stream::{self, ListenerContext, Streams};
 use crate::stun_channel::{STUN_QUEUE, StunChannels};
-use crate::udp::{self, Inboxes, Message, RelayHandle, ShardConfig, Shards, StunError};
+use crate::udp::{self, Inboxes, Message, RelayHandle, ShardConfig, Shards, SharedSockets, StunError};
+
+/// The delay before another attempt to open the shared ports on a new address.
+const REBIND_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The configuration of a [`RelayServer`].
 pub struct Config {
@@ -48,6 +52,8 @@ pub struct Config {
 pub struct TurnConfig {
     /// The ports of relayed addresses.
     pub ports: RangeInclusive<u16>,
+    /// The ports that all allocations share, if any. They replace [`Self::ports`].
+    pub shared_ports: Option<RangeInclusive<u16>>,
     /// The program's other listeners, to which nothing is relayed.
     pub own_listeners: Vec<SocketAddr>,
     /// Peers that are allowed although the built-in rules forbid them.
@@ -75,6 +81,7 @@ pub struct RelayServer {
     streams: Streams,
     adopted: mpsc::Sender<Adopted>,
     listeners: Listeners,
+    shared: Option<SharedSockets>,
     addresses: watch::Receiver<Addresses>,
 }
 
@@ -86,6 +93,11 @@ impl RelayServer {
     pub fn new(sockets: Sockets, config: Config) -> Result<(Self, StunChannels), StunError> {
         let Config { turn, http, limits, tls, trusted_proxies, keys, mut addresses, seed } = config;
         let now = addresses.borrow_and_update().clone();
+        let mut shared = turn.as_ref().and_then(|turn| turn.shared_ports.clone()).map(SharedSockets::new);
+        if let Some(shared) = &mut shared {
+            shared.bind(now.relay_ips())?;
+        }
+
         let udp = sockets.udp_addrs();
         let mut streams = Streams::new(sockets.streams, ListenerId(udp.len() as u8), tls, trusted_proxies);
         let (adopted, http) = streams.adopt_from(http);
@@ -105,7 +117,10 @@ impl RelayServer {
         let (observation_sender, observations) = mpsc::channel(STUN_QUEUE);
         let (requests, request_receiver) = mpsc::channel(STUN_QUEUE);
         let shards = Shards::new(sockets.udp, config, &observation_sender, request_receiver)?;
-        Ok((Self { shards, streams, adopted, listeners, addresses }, StunChannels { observations, requests }))
+        Ok((
+            Self { shards, streams, adopted, listeners, shared, addresses },
+            StunChannels { observations, requests },
+        ))
     }
 
     /// A handle for queries and commands, which are answered while the server runs.
@@ -125,13 +140,14 @@ impl RelayServer {
         stop_streams: CancellationToken,
         stop: CancellationToken,
     ) -> Result<(), RunError> {
-        let Self { shards, streams, listeners, addresses, .. } = self;
+        let Self { shards, streams, listeners, shared, addresses, .. } = self;
         let inboxes = shards.inboxes();
         let context = ListenerContext { inboxes: shards.inboxes(), tasks, stop: stop_streams };
         tokio::select! {
             () = shards.run(&stop) => if stop.is_cancelled() { Ok(()) } else { Err(RunError::Shard) },
             // The shards keep running if the listeners stop without an error.
             Err(error) = streams.run(context) => Err(RunError::Listener(error)),
+            never = keep_shared_ports_open(shared, addresses.clone(), &inboxes) => match never {},
             never = forward_addresses(addresses, &listeners, &inboxes) => match never {},
         }
     }
@@ -153,7 +169,7 @@ fn kernel_relay(udp: &[StunSocket], addresses: watch::Receiver<Addresses>) -> Ve
 impl TurnConfig {
     /// The machine's configuration for a server with these addresses.
     fn with_addresses(self, addresses: &Addresses, max_offloads: usize) -> RelayConfig {
-        let Self { ports, own_listeners, allow, deny, .. } = self;
+        let Self { ports, shared_ports, own_listeners, allow, deny, .. } = self;
         let [ipv4, ipv6] = addresses.relay_ips();
         for RelayIp { seen, .. } in [ipv4, ipv6].into_iter().flatten() {
             if addr::classify(seen) != AddressClass::Public {
@@ -164,12 +180,14 @@ impl TurnConfig {
         RelayConfig {
             ipv4,
             ipv6,
-            ports: Some(ports),
+            ports: shared_ports.is_none().then_some(ports),
             own_ips,
             own_listeners,
             allow,
             deny,
-            dont_fragment: true,
+            // This is an option of the socket, so it cannot be set for one client of a shared port.
+            dont_fragment: shared_ports.is_none(),
+            shared_ports,
             max_offloads,
         }
     }
@@ -208,4 +226,26 @@ async fn forward_addresses(
         }
     }
     std::future::pending().await
+}
+
+/// Gives the shards the sockets of the shared ports, and new ones whenever the relay's address
+/// changes.
+async fn keep_shared_ports_open(
+    shared: Option<SharedSockets>,
+    mut addresses: watch::Receiver<Addresses>,
+    inboxes: &Inboxes,
+) -> Infallible {
+    let Some(mut shared) = shared else { return std::future::pending().await };
+
+    loop {
+        let bound = shared.bind(addresses.borrow_and_update().relay_ips());
+        shared.distribute(inboxes).await;
+
+        if let Err(error) = bound {
+            warn!("{error}");
+            tokio::time::sleep(REBIND_INTERVAL).await;
+        } else if addresses.changed().await.is_err() {
+            return std::future::pending().await;
+        }
+    }
 }

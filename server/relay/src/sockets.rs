@@ -18,7 +18,7 @@ use meetpoint_turn::{ListenerRole, Transport};
 use crate::addresses::both_families;
 
 pub(crate) use tcp::{StreamSocket, bind_stream};
-pub(crate) use udp::{StunSocket, bind_relay};
+pub(crate) use udp::{StunSocket, bind_relay, bind_shared};
 
 /// The addresses to listen on.
 #[derive(Debug, Clone, Copy)]

@@ -223,6 +223,14 @@ pub struct QuotaCounters {
     pub permissions: u64,
     /// Channels of the allocation or of the server.
     pub channels: u64,
+    /// Requests and packets for which no shared port was available.
+    pub shared_ports: u64,
+    /// Requests and packets that exceeded the number of peer addresses on shared ports.
+    pub flows: u64,
+    /// Requests and packets for a shared port that did not identify one allocation.
+    pub ambiguous_peer: u64,
+    /// Allocations on a server that has no relay.
+    pub disabled: u64,
 }
 
 impl QuotaCounters {
@@ -235,6 +243,10 @@ impl QuotaCounters {
             Quota::Ports => &mut self.ports,
             Quota::Permissions => &mut self.permissions,
             Quota::Channels => &mut self.channels,
+            Quota::SharedPorts => &mut self.shared_ports,
+            Quota::Flows => &mut self.flows,
+            Quota::AmbiguousPeer => &mut self.ambiguous_peer,
+            Quota::Disabled => &mut self.disabled,
         } += 1;
     }
 }
@@ -276,6 +288,8 @@ impl std::ops::AddAssign for Traffic {
 pub struct RelayDropCounters {
     /// The sender has no allocation, or the relayed address belongs to none.
     pub no_allocation: u64,
+    /// The packet has no route through the shared ports.
+    pub no_route: u64,
     /// The channel is not bound.
     pub no_channel: u64,
     /// There is no permission for the peer.

@@ -11,6 +11,7 @@
 //!   same for bytes.
 //! * `port_pool` tracks which ports are free and which shard owns each port in use. `ports` tracks
 //!   the relay sockets of one shard.
+//! * `shared_ports` finds the allocation for a packet if all allocations share a few ports.
 //! * `peers` decides which addresses are allowed as peers.
 //! * `introductions` tracks which nodes may exchange packets between their relayed addresses.
 //! * `data` relays packets. It searches one hash table and two short lists, without locking or
@@ -61,6 +62,7 @@ mod rate_notice;
 mod request;
 mod revocation;
 mod shard_messages;
+mod shared_ports;
 mod slab;
 mod table;
 mod usage;
@@ -82,6 +84,7 @@ pub use quota::{Quota, QuotaRefusal};
 pub use rate::ByteRate;
 pub(crate) use request::is_turn_request;
 pub use shard_messages::ShardMessage;
+pub use shared_ports::SharedSocket;
 pub(crate) use table::{AllocationTable, Due};
 pub use usage::Usage;
 
@@ -93,6 +96,7 @@ use crate::shared::ShardId;
 use peers::PeerRules;
 use port_pool::PortPool;
 use quota::Quotas;
+use shared_ports::Router;
 use slab::Key;
 
 /// The lifetime of an allocation if the client names none, and the shortest that it gets (RFC 8656, section 7.2).
@@ -115,6 +119,7 @@ pub(crate) struct SharedRelay {
     quotas: Arc<Quotas>,
     idle: Arc<eviction::IdleAllocations>,
     rules: PeerRules,
+    router: Option<Arc<Router>>,
 }
 
 impl SharedRelay {
@@ -123,11 +128,15 @@ impl SharedRelay {
         limits: RelayLimits,
         listeners: &Listeners,
         hasher: SipHasher13,
+        shards: u8,
     ) -> Self {
         let ports = Arc::new(PortPool::new(config));
         let rules = PeerRules::new(config, listeners, Arc::clone(&ports));
-        rules.listening_ports().for_each(|port| ports.withhold(port));
-        Self { ports, quotas: Arc::new(Quotas::new(limits, hasher)), idle: Arc::default(), rules }
+        let shared_ports = config.shared_ports.clone().into_iter().flatten();
+        rules.listening_ports().chain(shared_ports).for_each(|port| ports.withhold(port));
+
+        let router = config.shared_ports.clone().map(|ports| Arc::new(Router::new(ports, shards, hasher)));
+        Self { ports, quotas: Arc::new(Quotas::new(limits, hasher)), idle: Arc::default(), rules, router }
     }
 }
 
@@ -233,7 +242,7 @@ pub enum Relay<'a> {
     ToShard {
         /// The shard of the receiving address.
         shard: ShardId,
-        /// The sender's relayed address.
+        /// The sender's relayed address, or the address of a peer that has sent to a shared port.
         from: SocketAddr,
         /// The holder of the sender's allocation.
         holder: Holder,

@@ -10,8 +10,9 @@
 //!   ([`crate::RelayLimits`]).
 //! * The owner of each relay port, so that even a small port range can be fully used.
 //!
-//! Handling a packet only touches atomics. A lock protects the allocation counts per user and per
-//! source. It is only taken when an allocation is created or deleted.
+//! Unless allocations share ports, handling a packet only touches atomics. A lock protects the
+//! allocation counts per user and per source. It is only taken when an allocation is created or
+//! deleted.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -117,8 +118,9 @@ impl Shared {
             relayed: relay.map(RelayedAddresses::of),
             epoch,
             budgets,
-            relay: relay
-                .map(|relay| Arc::new(SharedRelay::new(relay, config.limits.relay, &listeners, holders))),
+            relay: relay.map(|relay| {
+                Arc::new(SharedRelay::new(relay, config.limits.relay, &listeners, holders, shards))
+            }),
         })))
     }
 

@@ -56,7 +56,7 @@ const PUBLIC: Deployment = Deployment {
 
 const PRIVATE: Deployment = Deployment { is_in_office: true, start: |it| private_server(it, ""), ..PUBLIC };
 
-pub(crate) static DEPLOYMENTS: [Deployment; 6] = [
+pub(crate) static DEPLOYMENTS: [Deployment; 7] = [
     PUBLIC,
     Deployment { name: "own-address", start: private_server_with_relay, publish: own_address, ..PRIVATE },
     Deployment {
@@ -71,7 +71,18 @@ pub(crate) static DEPLOYMENTS: [Deployment; 6] = [
         publish: |it| seeds(it, &["tokyo", "paris"]),
         ..PRIVATE
     },
-    Deployment { name: "replicated", roles: &[Role::Server; 3], start: replicated_servers, ..PUBLIC },
+    Deployment {
+        name: "replicated",
+        roles: &[Role::Server; 3],
+        start: |it| replicated_servers(it, ""),
+        ..PUBLIC
+    },
+    Deployment {
+        name: "shared-ports",
+        roles: &[Role::Server; 3],
+        start: |it| replicated_servers(it, "--relay-shared-ports 61000-61003"),
+        ..PUBLIC
+    },
     Deployment {
         name: "nginx",
         roles: &[Role::Server, Role::ReverseProxy],
@@ -136,7 +147,7 @@ fn seeds(it: &mut Infrastructure, names: &[&str]) {
     it.entry = it.components[1].address.clone();
 }
 
-fn replicated_servers(it: &mut Infrastructure) {
+fn replicated_servers(it: &mut Infrastructure, flags: &str) {
     let servers = ["alpha", "beta", "gamma"].map(|name| (name, it.public_host()));
     let seeds = servers.each_ref().map(|(name, host)| format!("{name}@{}:{}", host.addr(), it.port));
     let join = servers.each_ref().map(|(_, host)| format!("{}:8081", host.addr()));
@@ -144,7 +155,7 @@ fn replicated_servers(it: &mut Infrastructure) {
 
     for (name, host) in &servers {
         let flags = format!(
-            "--public {ip}:{} --seed {} --raft-addr {ip}:8081 --secret-file {secret} --join {}",
+            "--public {ip}:{} --seed {} --raft-addr {ip}:8081 --secret-file {secret} --join {} {flags}",
             it.port,
             seeds.join(","),
             join.join(","),

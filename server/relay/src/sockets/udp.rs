@@ -16,6 +16,8 @@ const STUN_BUFFER_BYTES: usize = 1 << 20;
 /// The size of a relay socket's receive buffer, for a video's key frame: some 450 packets, where Linux's default holds 92. Only waiting
 /// packets take memory.
 const RELAY_BUFFER_BYTES: usize = 512 << 10;
+/// The size of the kernel buffers of a shared port, which must hold the key frames of many calls.
+const SHARED_BUFFER_BYTES: usize = 4 << 20;
 
 /// A bound UDP listener.
 pub(crate) struct StunSocket {
@@ -141,6 +143,14 @@ pub(crate) fn bind_relay(addr: SocketAddr) -> io::Result<UdpSocket> {
         let _ = socket.set_recv_buffer_size(RELAY_BUFFER_BYTES);
     }
     socket.bind(&addr.into())?;
+    Ok(socket.into())
+}
+
+/// Opens a relay port that all allocations share.
+pub(crate) fn bind_shared(addr: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = Socket::from(bind_relay(addr)?);
+    let _ = socket.set_recv_buffer_size(SHARED_BUFFER_BYTES);
+    let _ = socket.set_send_buffer_size(SHARED_BUFFER_BYTES);
     Ok(socket.into())
 }
 

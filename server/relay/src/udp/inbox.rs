@@ -8,7 +8,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use meetpoint_io::frame_queue;
-use meetpoint_turn::{Addresses, ListenerId, RelayPolicy, ShardId, ShardMessage};
+use meetpoint_turn::{Addresses, ListenerId, RelayId, RelayPolicy, ShardId, ShardMessage};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::stun_channel::StunRequest;
@@ -37,6 +37,15 @@ pub(crate) enum StreamInput {
     Closed { listener: ListenerId, source: SocketAddr },
 }
 
+/// One shard's handle to a shared port.
+#[derive(Debug)]
+pub(crate) struct SharedHandle {
+    pub(super) id: RelayId,
+    pub(super) socket: Arc<UdpSocket>,
+    /// Whether this shard reads the socket. The others only send.
+    pub(super) is_reader: bool,
+}
+
 /// A message to a shard.
 #[derive(Debug)]
 pub(crate) enum Message {
@@ -55,7 +64,10 @@ pub(crate) enum Message {
     /// A message from the STUN machine of another shard.
     FromShard(ShardMessage),
     /// A relay socket that another shard hands over to this one, with the message of its machine.
-    Adopt(UdpSocket, ShardMessage),
+    /// There is no socket if allocations share ports.
+    Adopt(Option<Arc<UdpSocket>>, ShardMessage),
+    /// The socket of a shared port.
+    SharedSocket(SharedHandle),
 }
 
 /// The shard's thread has ended, and so the server ends.

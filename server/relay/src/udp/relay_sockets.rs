@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::Arc;
 
 use meetpoint_turn::RelayId;
 use tracing::debug;
@@ -17,7 +18,7 @@ const BATCH_EVERY_READS: u32 = 8;
 /// A relay socket.
 pub(super) struct RelaySocket {
     id: RelayId,
-    pub(super) socket: UdpSocket,
+    pub(super) socket: Arc<UdpSocket>,
     is_ipv6: bool,
     reads_since_burst: u32,
     /// The socket's current setting. Linux has this option for a socket, not for a datagram.
@@ -54,40 +55,50 @@ impl RelaySocket {
 }
 
 /// All open relay sockets of a shard, each at its id's index.
-#[derive(Default)]
-pub(super) struct RelaySockets(Vec<Option<RelaySocket>>);
+pub(super) struct RelaySockets {
+    slots: Vec<Option<RelaySocket>>,
+    /// The sockets are those of shared ports, and allocations have none of their own.
+    pub(super) are_shared: bool,
+}
 
 impl RelaySockets {
+    pub(super) const fn new(are_shared: bool) -> Self {
+        Self { slots: Vec::new(), are_shared }
+    }
+
     /// Keeps a socket under this id.
-    pub(super) fn insert(&mut self, id: RelayId, socket: UdpSocket) {
+    pub(super) fn insert(&mut self, id: RelayId, socket: Arc<UdpSocket>) {
         let is_ipv6 = socket.local_addr().is_ok_and(|addr| addr.is_ipv6());
         // Linux begins with path MTU discovery, which sets DF on small datagrams only.
         let mut relay = RelaySocket { id, socket, is_ipv6, reads_since_burst: 0, dont_fragment: true };
         relay.set_dont_fragment(false);
-        if let Err(error) = system::ask_for_errors(&relay.socket, is_ipv6) {
+        // On a shared socket, the errors caused by one client would disturb all others.
+        if !self.are_shared
+            && let Err(error) = system::ask_for_errors(&relay.socket, is_ipv6)
+        {
             debug!(%error, "failed to enable ICMP error reporting on relay socket");
         }
         let index = id.index();
-        if self.0.len() <= index {
-            self.0.resize_with(index + 1, || None);
+        if self.slots.len() <= index {
+            self.slots.resize_with(index + 1, || None);
         }
-        self.0[index] = Some(relay);
+        self.slots[index] = Some(relay);
     }
 
-    pub(super) fn take(&mut self, id: RelayId) -> Option<UdpSocket> {
-        let place = self.0.get_mut(id.index())?;
+    pub(super) fn take(&mut self, id: RelayId) -> Option<Arc<UdpSocket>> {
+        let place = self.slots.get_mut(id.index())?;
         let relay = place.take_if(|relay| relay.id == id)?;
         Some(relay.socket)
     }
 
     pub(super) fn at(&mut self, index: usize) -> Option<(RelayId, &mut RelaySocket)> {
-        let relay = self.0.get_mut(index)?.as_mut()?;
+        let relay = self.slots.get_mut(index)?.as_mut()?;
         Some((relay.id, relay))
     }
 
     /// The socket, set to send with or without fragmentation.
     pub(super) fn ready_to_send(&mut self, index: u32, dont_fragment: bool) -> Option<&UdpSocket> {
-        let relay = self.0.get_mut(index as usize)?.as_mut()?;
+        let relay = self.slots.get_mut(index as usize)?.as_mut()?;
         relay.set_dont_fragment(dont_fragment);
         Some(&relay.socket)
     }

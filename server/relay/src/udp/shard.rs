@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use meetpoint_io::frame_queue;
@@ -14,10 +15,10 @@ use meetpoint_turn::{Input, ListenerId, Output, Relay, RelayId, ShardMessage, St
 use meetpoint_xdp::KernelChannels;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, trace};
+use tracing::{debug, error, trace};
 
 use super::cross_shard::ShardLinks;
-use super::inbox::{InboxReceiver, Inboxes, Message, StreamInput};
+use super::inbox::{InboxReceiver, Inboxes, Message, SharedHandle, StreamInput};
 use super::outbox::Outbox;
 use super::relay_sockets::RelaySockets;
 use super::socket_types::{IcmpError, Ready, SocketKind, Via};
@@ -54,6 +55,7 @@ pub(super) struct Shard {
     listeners: Vec<ListenerSocket>,
     kernel: Option<KernelChannels>,
     channels: ShardChannels,
+    relays: RelaySockets,
 }
 
 /// The shard's channels to the rest of the server.
@@ -104,17 +106,18 @@ impl Shard {
         listeners: Vec<ListenerSocket>,
         kernel: Option<KernelChannels>,
         channels: ShardChannels,
+        shares_ports: bool,
     ) -> io::Result<Self> {
         let mut poller = Poller::new(channels.messages.wakeup(), INBOX_TOKEN)?;
         for (listener, index) in listeners.iter().zip(0..) {
             poller.watch(&listener.socket, index)?;
         }
-        Ok(Self { machine, poller, listeners, kernel, channels })
+        Ok(Self { machine, poller, listeners, kernel, channels, relays: RelaySockets::new(shares_ports) })
     }
 
     /// Serves until it is told to stop.
     pub(super) fn run(self) {
-        let Self { machine, poller, listeners, kernel, channels } = self;
+        let Self { machine, poller, listeners, kernel, channels, relays } = self;
         let ShardChannels { messages, inboxes, observations, keys, stop } = channels;
         let first_stream = listeners.len() as u8;
         let out = Egress {
@@ -128,7 +131,7 @@ impl Shard {
             poller,
             messages,
             receiver: Receiver::new(),
-            sockets: Sockets { listeners, relays: RelaySockets::default(), out },
+            sockets: Sockets { listeners, relays, out },
             kernel,
             observations,
             keys,
@@ -277,6 +280,7 @@ impl RunningShard {
                 }
                 Some(Message::FromShard(message)) => self.machine.handle(now, Input::FromShard(message)),
                 Some(Message::Adopt(socket, message)) => self.adopt(now, socket, message),
+                Some(Message::SharedSocket(handle)) => self.use_shared_socket(handle),
                 Some(Message::Policy(policy)) => self.machine.handle(now, Input::Policy(policy)),
                 Some(Message::Addresses(addresses)) => self.machine.handle(now, Input::Addresses(addresses)),
                 Some(Message::Query(query)) => query.answer(&mut self.machine),
@@ -349,7 +353,8 @@ impl RunningShard {
                     self.sockets.out.links.send(shard, Message::FromShard(message));
                 }
                 Output::HandOver { id, shard, message } => {
-                    if let Some(socket) = self.take_relay(id) {
+                    let socket = self.take_relay(id);
+                    if socket.is_some() || self.sockets.relays.are_shared {
                         self.sockets.out.links.send(shard, Message::Adopt(socket, message));
                     }
                 }
@@ -381,7 +386,11 @@ impl RunningShard {
     }
 
     fn open_relay(&mut self, now: Instant, id: RelayId, bind: SocketAddr) {
-        let opened = bind_relay(bind).and_then(|socket| self.watch(id, socket));
+        if self.sockets.relays.are_shared {
+            return self.machine.handle(now, Input::RelayOpened { id });
+        }
+
+        let opened = bind_relay(bind).and_then(|socket| self.watch(id, Arc::new(socket)));
         let input = match opened {
             Ok(()) => Input::RelayOpened { id },
             Err(error) => {
@@ -397,7 +406,7 @@ impl RunningShard {
     }
 
     /// Removes a relay socket. It is closed unless the caller keeps it.
-    fn take_relay(&mut self, id: RelayId) -> Option<UdpSocket> {
+    fn take_relay(&mut self, id: RelayId) -> Option<Arc<UdpSocket>> {
         // Packets that are queued for this socket are sent first.
         self.sockets.flush();
         let socket = self.sockets.relays.take(id)?;
@@ -406,14 +415,25 @@ impl RunningShard {
     }
 
     /// Takes a relay socket of another shard.
-    fn adopt(&mut self, now: Instant, socket: UdpSocket, message: ShardMessage) {
-        let Some(id) = self.machine.adopt(now, message) else { return };
+    fn adopt(&mut self, now: Instant, socket: Option<Arc<UdpSocket>>, message: ShardMessage) {
+        let Some((id, socket)) = self.machine.adopt(now, message).zip(socket) else { return };
         if let Err(error) = self.watch(id, socket) {
             debug!(%error, "failed to take over relay socket from another shard");
         }
     }
 
-    fn watch(&mut self, id: RelayId, socket: UdpSocket) -> io::Result<()> {
+    /// Adds the socket of a shared port, or replaces it after the relay's address has changed.
+    fn use_shared_socket(&mut self, SharedHandle { id, socket, is_reader }: SharedHandle) {
+        self.take_relay(id);
+
+        if !is_reader {
+            self.sockets.relays.insert(id, socket);
+        } else if let Err(error) = self.watch(id, socket) {
+            error!(%error, "failed to poll a shared relay port");
+        }
+    }
+
+    fn watch(&mut self, id: RelayId, socket: Arc<UdpSocket>) -> io::Result<()> {
         self.poller.watch(&socket, relay_token(id))?;
         self.sockets.relays.insert(id, socket);
         Ok(())

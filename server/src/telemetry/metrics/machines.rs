@@ -165,10 +165,11 @@ fn by_direction(relay: &RelayCounters, number: impl Fn(&Traffic) -> u64) -> [(La
         .map(|(direction, traffic)| ([("direction", direction)], number(traffic)))
 }
 
-fn not_relayed(relay: &RelayCounters) -> [(Labels<1>, u64); 11] {
+fn not_relayed(relay: &RelayCounters) -> [(Labels<1>, u64); 12] {
     let dropped = &relay.dropped;
     [
         ("no_allocation", dropped.no_allocation),
+        ("no_route", dropped.no_route),
         ("no_channel", dropped.no_channel),
         ("no_permission", dropped.no_permission),
         ("forbidden", dropped.forbidden),
@@ -194,7 +195,7 @@ fn failed_logins(all: &Counters) -> [(Labels<1>, u64); 4] {
     .map(|(reason, count)| ([("reason", reason)], count))
 }
 
-fn refused(relay: &RelayCounters) -> [(Labels<1>, u64); 7] {
+fn refused(relay: &RelayCounters) -> [(Labels<1>, u64); 11] {
     let refused = &relay.refused;
     [
         ("allocations_per_user", refused.allocations_per_user),
@@ -204,6 +205,10 @@ fn refused(relay: &RelayCounters) -> [(Labels<1>, u64); 7] {
         ("ports", refused.ports),
         ("permissions", refused.permissions),
         ("channels", refused.channels),
+        ("shared_ports", refused.shared_ports),
+        ("flows", refused.flows),
+        ("ambiguous_peer", refused.ambiguous_peer),
+        ("disabled", refused.disabled),
     ]
     .map(|(quota, count)| ([("quota", quota)], count))
 }

@@ -44,6 +44,10 @@ pub struct RelayConfig {
     pub ipv6: Option<RelayIp>,
     /// The ports of relayed addresses, [`DEFAULT_PORTS`] if none are given.
     pub ports: Option<RangeInclusive<u16>>,
+    /// The ports that all allocations share, if any. The I/O layer must open a
+    /// [`crate::SharedSocket`] for each of them. [`Self::ports`] then only identify allocations, so
+    /// it must confirm each [`crate::Output::OpenRelay`] without opening a socket.
+    pub shared_ports: Option<RangeInclusive<u16>>,
     /// Addresses of this machine, as far as the shell knows them. They are not allowed as peers, except where another
     /// client has a relayed address. Those of listeners and relayed addresses need not be repeated here.
     pub own_ips: Vec<IpAddr>,
@@ -74,7 +78,7 @@ impl RelayConfig {
         if !is_any || !is_of(self.ipv4, Family::V4) || !is_of(self.ipv6, Family::V6) {
             return Err(ConfigError::RelayAddress);
         }
-        if self.ports.as_ref().is_some_and(|ports| ports.is_empty() || *ports.start() == 0) {
+        if self.ports.iter().chain(&self.shared_ports).any(|ports| ports.is_empty() || *ports.start() == 0) {
             return Err(ConfigError::RelayPorts);
         }
         if self.allow.len() > MAX_PEER_BLOCKS || self.deny.len() > MAX_PEER_BLOCKS {

@@ -8,7 +8,7 @@
 //! matching drop counter and returns `None`.
 //!
 //! This code runs for every relayed packet, so it never copies the payload, and only allocates
-//! memory for the occasional notice about a rate limit.
+//! memory for the occasional notice to a client, or for a new route through a shared port.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -21,9 +21,9 @@ use crate::counters::RelayCounters;
 use crate::five_tuple::FiveTuple;
 use crate::holder::Holder;
 use crate::message::{Class, DATA, HEADER_LEN, MAGIC_COOKIE, Message, message_type};
-use crate::relay::allocation::Allocation;
 use crate::relay::offload::Sample;
 use crate::relay::peers::Peer;
+use crate::relay::shared_ports::{Route, RouteError};
 use crate::relay::slab::Key;
 use crate::relay::table::AllocationTable;
 use crate::relay::{Head, MAX_HEAD_LEN, Relay, RelayId};
@@ -54,15 +54,17 @@ impl AllocationTable {
         let Some((number, payload)) = read_channel_data(datagram) else {
             return drop_packet(&mut counters.dropped.malformed);
         };
-        let Some(peer) = self.slab.get(key).and_then(|allocation| allocation.peer_of(now, number)) else {
+        let allocation = self.slab.get(key)?;
+        let Some(peer) = allocation.peer_of(now, number) else {
             return drop_packet(&mut counters.dropped.no_channel);
         };
 
         // The peer was checked when the channel was bound, but that result can go stale. If the
         // peer was another client's relayed address and that allocation has since been deleted, the
         // address now refers to an ordinary port on this host.
-        let is_still_valid = self.rules.is_relayed(peer) || !self.rules.is_relay_ip(peer.ip());
-        if !is_still_valid && self.rules.judge(peer) == Peer::Forbidden {
+        let is_still_valid =
+            self.rules.is_relayed(allocation.holder, peer) || !self.rules.is_relay_ip(peer.ip());
+        if !is_still_valid && self.rules.judge(allocation.holder, peer) == Peer::Forbidden {
             return drop_packet(&mut counters.dropped.forbidden);
         }
 
@@ -107,12 +109,12 @@ impl AllocationTable {
         };
 
         // Ignore DONT-FRAGMENT if it does not apply to this peer.
-        let applies = |allocation: &Allocation| allocation.obeys_dont_fragment(peer);
-        let dont_fragment = dont_fragment && self.slab.get(key).is_some_and(applies);
+        let allocation = self.slab.get(key)?;
+        let dont_fragment = dont_fragment && allocation.obeys_dont_fragment(peer);
 
         // A permission covers every port of an IP address, but some of this host's ports are
         // forbidden.
-        if self.rules.is_here(peer.ip()) && self.rules.judge(peer) == Peer::Forbidden {
+        if self.rules.is_here(peer.ip()) && self.rules.judge(allocation.holder, peer) == Peer::Forbidden {
             return drop_packet(&mut counters.dropped.forbidden);
         }
 
@@ -149,9 +151,17 @@ impl AllocationTable {
             self.sample(now, key, Sample { peer, sender: None, len: payload.len() });
         }
 
-        if !self.rules.is_relayed(peer) {
-            return Some(Relay::ToPeer { from, to: peer, payload, dont_fragment });
-        }
+        let to = match self.route(now, from, holder, peer, payload) {
+            Ok(Route::Socket(from)) => return Some(Relay::ToPeer { from, to: peer, payload, dont_fragment }),
+            Ok(Route::Client(to)) => to,
+            Err(error) => {
+                if let RouteError::Limit(quota) = error {
+                    counters.refused.count(quota);
+                    self.report_unreachable(now, from, peer, counters);
+                }
+                return drop_packet(&mut counters.dropped.no_route);
+            }
+        };
 
         // The peer is another client of this server, so the packet bypasses the relay sockets.
         if !self.rules.is_seen(peer.ip()) {
@@ -159,15 +169,47 @@ impl AllocationTable {
             return drop_packet(&mut counters.dropped.no_allocation);
         }
         let from = self.ports.get(from)?.lease.seen();
-        match self.shared.shard_of(peer) {
-            Some(shard) if shard != self.shard => {
-                Some(Relay::ToShard { shard, from, holder, to: peer, payload })
-            }
-            _ => self.relay_between_clients(now, (from, holder), peer, payload, counters),
+        self.dispatch(now, (from, holder), to, payload, counters)
+    }
+
+    /// Returns the next hop of a packet from the relay port `from`.
+    #[inline]
+    fn route(
+        &self,
+        now: Instant,
+        from: RelayId,
+        holder: Holder,
+        peer: SocketAddr,
+        payload: &[u8],
+    ) -> Result<Route, RouteError> {
+        let is_inside = self.rules.is_relayed(holder, peer);
+        if self.router.is_none() {
+            return Ok(if is_inside { Route::Client(peer) } else { Route::Socket(from) });
+        }
+
+        match self.ports.get(from).and_then(|port| port.lease.tenancy.as_ref()) {
+            Some(tenancy) => tenancy.route(now, peer, is_inside, payload),
+            None if is_inside => Ok(Route::Client(peer)),
+            None => Err(RouteError::NoRoute),
         }
     }
 
-    /// Delivers a packet from one relayed address to another. `to` must belong to this shard.
+    /// Passes a packet to the shard that has the relay port `to`, which may be this one.
+    fn dispatch<'a>(
+        &mut self,
+        now: Instant,
+        (from, holder): (SocketAddr, Holder),
+        to: SocketAddr,
+        payload: &'a [u8],
+        counters: &mut RelayCounters,
+    ) -> Option<Relay<'a>> {
+        match self.shared.shard_of(to) {
+            Some(shard) if shard != self.shard => Some(Relay::ToShard { shard, from, holder, to, payload }),
+            _ => self.relay_between_clients(now, (from, holder), to, payload, counters),
+        }
+    }
+
+    /// Delivers a packet from a relayed address or a shared port. `to` must belong to this shard.
     pub(crate) fn relay_between_clients<'a>(
         &mut self,
         now: Instant,
@@ -181,7 +223,9 @@ impl AllocationTable {
         };
 
         let relay = self.deliver(now, client, from, Some(holder), payload, counters)?;
-        counters.inside.count(payload.len());
+        if self.router.is_none() || self.rules.is_relayed(holder, from) {
+            counters.inside.count(payload.len());
+        }
         Some(relay)
     }
 
@@ -194,10 +238,6 @@ impl AllocationTable {
         payload: &'a [u8],
         counters: &mut RelayCounters,
     ) -> Option<Relay<'a>> {
-        let Some(key) = self.ports.get(at).and_then(|port| port.owner) else {
-            return drop_packet(&mut counters.dropped.no_allocation);
-        };
-
         // Strip the flow label and scope ID, because permissions and channels are stored without
         // them.
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
@@ -205,6 +245,16 @@ impl AllocationTable {
             return drop_packet(&mut counters.dropped.forbidden);
         }
 
+        if let Some(router) = &self.router {
+            let Some(to) = router.recipient(now, at, peer, payload) else {
+                return drop_packet(&mut counters.dropped.no_route);
+            };
+            return self.dispatch(now, (peer, Holder::Other), to, payload, counters);
+        }
+
+        let Some(key) = self.ports.get(at).and_then(|port| port.owner) else {
+            return drop_packet(&mut counters.dropped.no_allocation);
+        };
         self.deliver(now, key, peer, None, payload, counters)
     }
 

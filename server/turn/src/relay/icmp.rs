@@ -15,7 +15,7 @@ use crate::budget::Rate;
 use crate::counters::RelayCounters;
 use crate::five_tuple::FiveTuple;
 use crate::message::{Class, DATA};
-use crate::relay::table::AllocationTable;
+use crate::relay::table::{AllocationTable, Order};
 use crate::relay::{Family, RelayId};
 
 /// ICMP messages that one allocation gets: enough for the peers that a client tries at the same time.
@@ -66,6 +66,35 @@ impl AllocationTable {
             counters.dropped.icmp += 1;
             return None;
         }
+        self.icmp_indication(now, at, Icmp { peer, ..icmp }, counters)
+    }
+
+    /// Reports a packet that had no route as "port unreachable". TURN has no error response to
+    /// data.
+    #[cold]
+    pub(super) fn report_unreachable(
+        &mut self,
+        now: Instant,
+        at: RelayId,
+        peer: SocketAddr,
+        counters: &mut RelayCounters,
+    ) {
+        let (kind, code) = if peer.is_ipv4() { (3, 3) } else { (1, 4) };
+        let icmp = Icmp { peer, kind, code, data: [0; 4] };
+
+        if let Some((to, writer)) = self.icmp_indication(now, at, icmp, counters) {
+            self.order(Order::Transmit { to, payload: Box::new(writer.finish()) });
+        }
+    }
+
+    fn icmp_indication(
+        &mut self,
+        now: Instant,
+        at: RelayId,
+        icmp: Icmp,
+        counters: &mut RelayCounters,
+    ) -> Option<(FiveTuple, Writer)> {
+        let peer = icmp.peer;
         let now_ns = self.shared.nanos(now);
         let owner = self.ports.get(at).and_then(|port| port.owner);
         let Some(allocation) = owner.and_then(|key| self.slab.get_mut(key)) else {
@@ -84,7 +113,7 @@ impl AllocationTable {
         let tuple = allocation.tuple;
         let mut writer = Writer::new(Class::Indication, DATA, self.next_indication_id());
         writer.xor_address(attr::XOR_PEER_ADDRESS, peer);
-        writer.icmp(icmp.kind, icmp.code, icmp.error_data(family));
+        writer.icmp(icmp.kind, icmp.code, icmp.error_data(Family::of(peer.ip())));
         Some((tuple, writer))
     }
 }

@@ -191,15 +191,16 @@ impl AllocationTable {
         }
         let channel = allocation.channel_of(until, peer)?;
         let lease = &self.ports.get(allocation.sockets[Family::of(peer.ip()).index()]?)?.lease;
-        let (relayed, inside) = if self.rules.is_relayed(peer) && self.rules.is_seen(peer.ip()) {
-            (lease.seen(), Some(InsidePair { own: allocation.holder, sender }))
-        } else if self.rules.is_relay_ip(peer.ip()) || self.rules.is_here(peer.ip()) {
-            // Peers on this machine are not offloaded: each allocation changes which of its ports are
-            // allowed.
-            return None;
-        } else {
-            (lease.bind(), None)
-        };
+        let (relayed, inside) =
+            if self.rules.is_relayed(allocation.holder, peer) && self.rules.is_seen(peer.ip()) {
+                (lease.seen(), Some(InsidePair { own: allocation.holder, sender }))
+            } else if self.rules.is_relay_ip(peer.ip()) || self.rules.is_here(peer.ip()) {
+                // Peers on this machine are not offloaded: each allocation changes which of its ports are
+                // allowed.
+                return None;
+            } else {
+                (lease.bind(), None)
+            };
         let FiveTuple { listener, local, client } = allocation.tuple;
         Some(Offload { listener, local, client, channel, relayed, peer, inside })
     }

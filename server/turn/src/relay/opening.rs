@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::Rng;
 
+use crate::holder::Holder;
 use crate::relay::allocation::Allocation;
 use crate::relay::port_pool::Parity;
 use crate::relay::quota::Quota;
@@ -91,8 +92,12 @@ impl AllocationTable {
         let families = Family::BOTH.into_iter().filter(|family| wanted.families[family.index()]);
         for family in families {
             let ip = self.rules.relay_ip(family);
+            let shared_port = self.select_shared_port(key, family, wanted.parity)?;
             match ip.and_then(|ip| self.ports.take(ip, wanted.parity, key, random, now_ns)) {
                 Some((socket, next)) => {
+                    if let Some(port) = shared_port {
+                        self.share_ports([Some(socket), next], port);
+                    }
                     sockets[family.index()] = Some(socket);
                     spare = spare.or(next);
                 }
@@ -115,6 +120,25 @@ impl AllocationTable {
         allocation.address_error = allocation.address_error.or(address_error);
         allocation.opening = Some(Opening::Sockets(OpeningSockets { waiting, spare, ..opening }));
         if waiting == 0 { Err(Quota::Ports) } else { Ok(()) }
+    }
+
+    /// Selects the shared port of a new allocation, if it needs one.
+    fn select_shared_port(&self, key: Key, family: Family, parity: Parity) -> Result<Option<u16>, Quota> {
+        match (&self.router, self.slab.get(key)) {
+            (Some(router), Some(Allocation { holder: Holder::Other, .. })) => {
+                router.select_port(family, parity, self.shard).map(Some).ok_or(Quota::SharedPorts)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// Assigns consecutive shared ports to an allocation's port and to the one that it reserves.
+    fn share_ports(&mut self, ids: [Option<RelayId>; 2], first: u16) {
+        for (id, shared_port) in ids.into_iter().flatten().zip(first..=u16::MAX) {
+            if let (Some(router), Some(port)) = (&self.router, self.ports.get_mut(id)) {
+                port.lease.tenancy = Some(router.add_tenant(port.lease.seen(), shared_port));
+            }
+        }
     }
 
     /// Pauses an allocation without sockets until an idle one has been evicted. False if none can be.

@@ -11,10 +11,12 @@
 //! default, just as the host's other addresses are.
 
 use std::net::{IpAddr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use meetpoint_proto::addr::{self, AddressClass};
 
+use crate::holder::Holder;
 use crate::listeners::Listeners;
 use crate::relay::port_pool::PortPool;
 use crate::relay::{Addresses, Cidr, Family, RelayConfig, RelayIp};
@@ -37,6 +39,7 @@ pub(crate) struct PeerRules {
     /// The previous relay addresses. Existing allocations still use them.
     former_relays: [Option<RelayIp>; 2],
     ports: Arc<PortPool>,
+    shared_ports: Option<RangeInclusive<u16>>,
     own_ips: Vec<IpAddr>,
     own_listeners: Vec<SocketAddr>,
     allow: Vec<Cidr>,
@@ -50,7 +53,8 @@ impl PeerRules {
         let own_listeners: Vec<_> = listening.chain(config.own_listeners.iter().copied()).collect();
         let own_ips = own_ips(&relays, &own_listeners, &config.own_ips);
         let (allow, deny) = (config.allow.clone(), config.deny.clone());
-        Self { relays, former_relays: [None; 2], ports, own_ips, own_listeners, allow, deny }
+        let shared_ports = config.shared_ports.clone();
+        Self { relays, former_relays: [None; 2], ports, shared_ports, own_ips, own_listeners, allow, deny }
     }
 
     /// The address of new relayed addresses of a family.
@@ -78,10 +82,14 @@ impl PeerRules {
         (self.allow, self.deny) = (allow, deny);
     }
 
-    /// True if this is a relayed address that an allocation has now.
+    /// Returns `true` if `holder` reaches another client of this server at this address.
     #[inline]
-    pub(crate) fn is_relayed(&self, peer: SocketAddr) -> bool {
-        self.is_relay_ip(peer.ip()) && self.ports.is_leased(Family::of(peer.ip()), peer.port())
+    pub(crate) fn is_relayed(&self, holder: Holder, peer: SocketAddr) -> bool {
+        self.is_relay_ip(peer.ip())
+            && match (&self.shared_ports, holder) {
+                (Some(ports), Holder::Other) => ports.contains(&peer.port()),
+                _ => self.ports.is_leased(Family::of(peer.ip()), peer.port()),
+            }
     }
 
     /// True if relayed addresses have this IP address, outside or inside of a 1:1 NAT. It is compared as it stands: in
@@ -107,7 +115,7 @@ impl PeerRules {
     /// source is spoofed. And ports of this machine that clients cannot send to cannot send to them either.
     #[inline]
     pub(crate) fn is_outside(&self, peer: SocketAddr) -> bool {
-        !self.is_relay_ip(peer.ip()) || self.judge(peer) == Peer::Outside
+        !self.is_relay_ip(peer.ip()) || self.judge(Holder::Other, peer) == Peer::Outside
     }
 
     /// True for this machine's addresses, in any notation.
@@ -117,11 +125,11 @@ impl PeerRules {
     }
 
     /// Classifies a peer address.
-    pub(crate) fn judge(&self, peer: SocketAddr) -> Peer {
+    pub(crate) fn judge(&self, holder: Holder, peer: SocketAddr) -> Peer {
         let ip = addr::canonical(peer.ip());
         if self.is_denied(ip) || self.is_own_listener(ip, peer.port()) {
             Peer::Forbidden
-        } else if self.is_relayed(peer) {
+        } else if self.is_relayed(holder, peer) {
             Peer::Inside
         } else if self.is_ip_allowed(ip) {
             Peer::Outside

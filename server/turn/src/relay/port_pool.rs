@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::Rng;
 
+use crate::relay::shared_ports::Tenancy;
 use crate::relay::{DEFAULT_PORTS, Family, RelayConfig, RelayIp};
 use crate::shared::{MAX_SHARDS, ShardId};
 
@@ -67,6 +68,8 @@ pub(crate) struct PortLease {
     port: u16,
     /// Another program has the port.
     is_taken: bool,
+    /// Set if peers know the allocation by a shared port instead of this one.
+    pub(crate) tenancy: Option<Tenancy>,
 }
 
 impl PortPool {
@@ -119,7 +122,7 @@ impl PortPool {
         let port = ports.take(ports.first + start as u16, parity)?;
         let lease = |port: u16| {
             ports.shards[usize::from(port - ports.first)].store(shard.0 + 1, Ordering::Relaxed);
-            PortLease { ports: Arc::clone(ports), ip, port, is_taken: false }
+            PortLease { ports: Arc::clone(ports), ip, port, is_taken: false, tenancy: None }
         };
         let next = (parity == Parity::EvenWithNext).then(|| lease(port + 1));
         Some((lease(port), next))
@@ -233,7 +236,7 @@ fn take_bit(word: &AtomicU64, mask: u64, parity: Parity) -> Option<u32> {
 impl PortLease {
     /// The relayed address as peers know it.
     pub(crate) fn seen(&self) -> SocketAddr {
-        SocketAddr::new(self.ip.seen, self.port)
+        SocketAddr::new(self.ip.seen, self.tenancy.as_ref().map_or(self.port, Tenancy::port))
     }
 
     /// The address to open.
@@ -263,6 +266,8 @@ impl PortLease {
 
 impl Drop for PortLease {
     fn drop(&mut self) {
+        // The router must stop using this port before another allocation can take it.
+        self.tenancy = None;
         self.ports.shards[self.index()].store(NO_SHARD, Ordering::Relaxed);
         self.ports.release(if self.is_taken { &self.ports.taken } else { &self.ports.free }, self.port);
     }

@@ -1,6 +1,7 @@
 //! Maps the relay ports of one shard to their allocations.
 //!
-//! Allocations never share a port, so the port on which a packet arrives identifies its allocation.
+//! Each of these ports identifies one allocation. With [shared ports](super::shared_ports), they
+//! are only used inside the server.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

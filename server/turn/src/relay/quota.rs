@@ -38,6 +38,14 @@ pub enum Quota {
     Permissions,
     /// Channels, of the allocation or in all.
     Channels,
+    /// Other allocations use the shared ports that could reach a peer address.
+    SharedPorts,
+    /// The peer addresses that use shared ports, for the allocation or in total.
+    Flows,
+    /// A client that does not use ICE has addressed a port that several allocations share.
+    AmbiguousPeer,
+    /// The server has no relay.
+    Disabled,
 }
 
 impl Quota {
@@ -45,9 +53,15 @@ impl Quota {
     pub(crate) const fn error(self) -> TurnError {
         match self {
             Self::User | Self::Source => TurnError::AllocationQuotaReached,
-            Self::Server | Self::Draining | Self::Ports | Self::Permissions | Self::Channels => {
-                TurnError::InsufficientCapacity
-            }
+            Self::Disabled => TurnError::Forbidden,
+            Self::SharedPorts
+            | Self::Flows
+            | Self::AmbiguousPeer
+            | Self::Server
+            | Self::Draining
+            | Self::Ports
+            | Self::Permissions
+            | Self::Channels => TurnError::InsufficientCapacity,
         }
     }
 }

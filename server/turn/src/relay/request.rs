@@ -17,8 +17,9 @@ use crate::message::{ALLOCATE, CHANNEL_BIND, CREATE_PERMISSION, Class, Message, 
 use crate::relay::allocation::Allocation;
 use crate::relay::mobility::{Follow, TicketLocation};
 use crate::relay::peers::Peer;
-use crate::relay::quota::Denial;
+use crate::relay::quota::{Denial, Quota};
 use crate::relay::shard_messages::{Message as ToShard, ShardMessage};
+use crate::relay::shared_ports::RouteError;
 use crate::relay::slab::Key;
 use crate::relay::table::AllocationTable;
 use crate::relay::{DEFAULT_LIFETIME, Family, MAX_LIFETIME, RelayLimits};
@@ -45,6 +46,8 @@ pub(super) enum Outcome {
     Later,
     /// The response is sent when the other shard has handed over the port or the allocation.
     AskShard(ShardId, ShardMessage),
+    /// The request must be handled again at this time.
+    Postponed(Instant),
 }
 
 /// The credentials of a Refresh.
@@ -56,8 +59,16 @@ pub(super) struct Refresher {
 }
 
 impl StunServer {
-    /// Handles a TURN request.
-    pub(crate) fn turn(&mut self, request: &Request<'_>) {
+    /// Rejects an Allocate request to a server that only provides STUN.
+    pub(crate) fn reject_without_relay(&mut self, request: &Request<'_>) {
+        if self.take_source(request, request.payer_without_nonce()) {
+            self.counters.relay.refused.count(Quota::Disabled);
+            self.fail(request, None, Failure::Turn(Quota::Disabled.error()));
+        }
+    }
+
+    /// Handles a TURN request that was parsed from `bytes`.
+    pub(crate) fn turn(&mut self, request: &Request<'_>, bytes: &[u8]) {
         let Some(login) = self.authenticated(request) else { return };
         let credential = login.credential();
         let unix_s = self.unix_s(request.now).unwrap_or_default();
@@ -93,6 +104,11 @@ impl StunServer {
         };
         match outcome {
             Ok(Outcome::Later) => {}
+            Ok(Outcome::Postponed(deadline)) => {
+                if !self.postponed.push(deadline, request.tuple, bytes) {
+                    self.deny(request, &login, Quota::SharedPorts.into());
+                }
+            }
             Ok(Outcome::AskShard(shard, message)) => self.push(Output::ToShard { shard, message }),
             Ok(Outcome::Response(mut writer)) => {
                 *counter += 1;
@@ -219,11 +235,15 @@ impl AllocationTable {
         let mut peers = Vec::new();
         for attribute in message.attributes().filter(|a| a.kind == attr::XOR_PEER_ADDRESS) {
             let peer = read_xor_address(attribute.value, message.transaction_id());
-            let peer = self.permitted(request.now, key, peer.ok_or(TurnError::BadRequest)?)?;
+            let peer = peer.ok_or(TurnError::BadRequest)?;
+            let ip = self.permitted(request.now, key, peer)?;
             if peers.len() == MAX_PEERS {
                 return Err(TurnError::InsufficientCapacity.into());
             }
-            peers.push(peer);
+            if let Some(deadline) = self.request_route(request.now, key, peer)? {
+                return Ok(Outcome::Postponed(deadline));
+            }
+            peers.push(ip);
         }
         if peers.is_empty() {
             return Err(TurnError::BadRequest.into());
@@ -243,7 +263,7 @@ impl AllocationTable {
     fn permitted(&self, now: Instant, key: Key, peer: SocketAddr) -> Result<IpAddr, TurnError> {
         let allocation = self.with_family(key, peer)?;
         let ip = peer.ip();
-        let is_allowed = self.rules.judge(peer) != Peer::Forbidden
+        let is_allowed = self.rules.judge(allocation.holder, peer) != Peer::Forbidden
             || (self.rules.has_peers(ip) && (peer.port() == 0 || allocation.permits(now, ip)));
         if is_allowed { Ok(ip) } else { Err(TurnError::Forbidden) }
     }
@@ -259,17 +279,41 @@ impl AllocationTable {
         let peer = message.attribute(attr::XOR_PEER_ADDRESS);
         let peer = peer.and_then(|value| read_xor_address(value, message.transaction_id()));
         let peer = peer.filter(|_| CHANNELS.contains(&number)).ok_or(TurnError::BadRequest)?;
-        self.with_family(key, peer)?;
+        let holder = self.with_family(key, peer)?.holder;
         if peer.port() == 0 {
             return Err(TurnError::BadRequest.into());
         }
-        if self.rules.judge(peer) == Peer::Forbidden {
+        if self.rules.judge(holder, peer) == Peer::Forbidden {
             return Err(TurnError::Forbidden.into());
         }
+        if let Some(deadline) = self.request_route(request.now, key, peer)? {
+            return Ok(Outcome::Postponed(deadline));
+        }
+
         let allocation = self.slab.get_mut(key).ok_or(TurnError::AllocationMismatch)?;
         allocation.bind(request.now, number, peer, &self.limits)?;
         self.reschedule(key);
         Ok(Outcome::Response(Writer::new(Class::Success, CHANNEL_BIND, message.transaction_id())))
+    }
+
+    /// Requests a route to `peer` if the allocation uses a shared port. Returns a deadline if the
+    /// request must be postponed.
+    fn request_route(&self, now: Instant, key: Key, peer: SocketAddr) -> Result<Option<Instant>, Denial> {
+        let allocation = self.with_family(key, peer)?;
+        let port = allocation.sockets[Family::of(peer.ip()).index()].and_then(|id| self.ports.get(id));
+        let Some(tenancy) = port.and_then(|port| port.lease.tenancy.as_ref()) else { return Ok(None) };
+        if peer.port() == 0 {
+            return Ok(None);
+        }
+
+        match tenancy.request(now, peer, self.rules.is_relayed(allocation.holder, peer)) {
+            Ok(()) | Err(RouteError::NoRoute) => Ok(None),
+            Err(RouteError::Contested(deadline)) => Ok(Some(deadline)),
+            // Some ICE agents refresh all permissions in one request, including unused ones. An
+            // error would end a call that works.
+            Err(RouteError::Limit(_)) if allocation.permits(now, peer.ip()) && tenancy.uses_ice() => Ok(None),
+            Err(RouteError::Limit(quota)) => Err(quota.into()),
+        }
     }
 
     /// The allocation, if it has a relayed address of the peer's family.

@@ -25,6 +25,7 @@ use crate::relay::ports::Ports;
 use crate::relay::quota::Quotas;
 use crate::relay::rate::{Meters, Prepaid};
 use crate::relay::shard_messages::ShardMessage;
+use crate::relay::shared_ports::Router;
 use crate::relay::slab::{Key, Slab};
 use crate::relay::usage::Ledger;
 use crate::relay::{
@@ -82,6 +83,8 @@ pub(crate) struct AllocationTable {
     pub(super) meters: Meters,
     pub(super) ports: Ports,
     pub(super) rules: PeerRules,
+    /// Set if allocations share ports.
+    pub(super) router: Option<Arc<Router>>,
     pub(super) slab: Slab<Allocation>,
     pub(super) reservations: BTreeMap<[u8; 8], Reservation>,
     pub(super) supports_dont_fragment: bool,
@@ -116,6 +119,7 @@ impl AllocationTable {
             meters: Meters::new(relay.quotas.limits(), Prepaid::default()),
             ports: Ports::new(shard, Arc::clone(&relay.ports)),
             rules: relay.rules.clone(),
+            router: relay.router.clone(),
             slab: Slab::default(),
             reservations: BTreeMap::new(),
             supports_dont_fragment: config.dont_fragment,

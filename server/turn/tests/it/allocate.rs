@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use meetpoint_turn::message::{ALLOCATE, BINDING, Message, REFRESH};
+use meetpoint_turn::message::{ALLOCATE, BINDING, Class, Message, REFRESH};
 use meetpoint_turn::{Input, Output, attr};
 
 use crate::common::{CLIENT, CLIENT6, PRIMARY_MAIN, addr, error, kinds, mapped, raw, unknown};
-use crate::turn::{Attr, BOTH, END, RELAY_IP, RELAY_IP6, TRANSPORT, TurnRig, V4, V6, relayed, turn, with};
+use crate::turn::{
+    Attr, BOTH, END, RELAY_IP, RELAY_IP6, TRANSPORT, TurnRig, V4, V6, relayed, turn, with, write,
+};
 
 const RESERVE: Attr<'_> = Attr::Raw(attr::EVEN_PORT, &[0x80]);
 
@@ -232,4 +234,14 @@ fn a_shell_without_sockets_is_not_asked_again() {
         panic!("{outputs:?}");
     };
     assert_eq!((error(payload), turn.rig.server.relay_sizes()), (Some(508), [0; 4]));
+}
+
+#[test]
+fn a_server_without_a_relay_rejects_allocate_requests() {
+    let mut turn = with(|config| config.relay = None);
+    let request = write(Class::Request, ALLOCATE, turn.fresh_id(), &[TRANSPORT]).finish();
+
+    let response = turn.give(CLIENT, &request).expect("a response");
+    assert_eq!(error(&response), Some(403));
+    assert_eq!(turn.rig.counters().relay.refused.disabled, 1);
 }

@@ -101,7 +101,7 @@ fn non_requests_get_no_response() {
     check("an indication", CLIENT, &of(Class::Indication, BINDING), |c| c.dropped.indication);
     check("a response", CLIENT, &of(Class::Success, BINDING), |c| c.dropped.response);
     check("an error", CLIENT, &of(Class::Error, BINDING), |c| c.dropped.response);
-    for method in [0x000, 0x002, 0x003, 0x080, 0xFFF] {
+    for method in [0x000, 0x002, 0x004, 0x080, 0xFFF] {
         check("a method", CLIENT, &of(Class::Request, method), |c| c.dropped.unsupported_method);
     }
     check("port 0", "20.0.1.1:0", &plain(), |c| c.dropped.unusable_source);

@@ -23,6 +23,7 @@ mod relaying;
 mod reservation;
 mod shard_sequences;
 mod shards;
+mod shared_ports;
 mod streams;
 mod turn;
 mod users;

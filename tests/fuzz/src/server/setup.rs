@@ -153,6 +153,7 @@ impl Setup {
             ipv4: Some(RelayIp { bind: self.bind_ip4().into(), seen: RELAY_IP4.into() }),
             ipv6: Some(RelayIp { bind: RELAY_IP6.into(), seen: RELAY_IP6.into() }),
             ports: Some(PORTS),
+            shared_ports: None,
             own_ips: vec![OWN_IP.into()],
             own_listeners: vec![SocketAddr::new(RELAY_IP4.into(), WITHHELD_PORT)],
             allow: block("10.0.7.0/24"),

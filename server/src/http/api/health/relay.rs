@@ -8,8 +8,10 @@ use std::io;
 use std::net::SocketAddr;
 
 use meetpoint_turn::credentials::{PasswordAlgorithm, long_term_key};
-use meetpoint_turn::message::{ALLOCATE, CREATE_PERMISSION, Class, Message, REFRESH, SEND, TransactionId};
-use meetpoint_turn::{IntegrityKey, IntegrityKind, Writer, attr, read_xor_address};
+use meetpoint_turn::message::{
+    ALLOCATE, BINDING, CREATE_PERMISSION, Class, Message, REFRESH, SEND, TransactionId,
+};
+use meetpoint_turn::{IntegrityKey, IntegrityKind, Payload, Writer, attr, read_xor_address};
 use tokio::net::UdpSocket;
 
 use super::socket_towards;
@@ -69,14 +71,19 @@ pub(super) async fn round_trip(service: &Service, server: SocketAddr) -> io::Res
 async fn carry(one: &mut Client, here: SocketAddr, other: &mut Client, there: SocketAddr) -> io::Result<()> {
     one.permit(there).await?;
     other.permit(here).await?;
-    let word: [u8; 16] = random::bytes().map_err(io::Error::other)?;
-    let mut writer = writer(Class::Indication, SEND)?;
-    writer.xor_address(attr::XOR_PEER_ADDRESS, there);
-    writer.attribute(attr::DATA, &word);
-    one.socket.send(&writer.finish()).await?;
-    let datagram = other.receive().await?;
+
+    // On shared ports, the relay only connects two clients after both have sent an ICE check. It
+    // drops the check that it handles first.
+    let call = u64::from_be_bytes(random::bytes().map_err(io::Error::other)?);
+    let from_one = one.send_check(there, &format!("b{call}:a{call}")).await?;
+    let from_other = other.send_check(here, &format!("a{call}:b{call}")).await?;
+    let (datagram, sent) = tokio::select! {
+        datagram = other.receive() => (datagram?, from_one),
+        datagram = one.receive() => (datagram?, from_other),
+    };
+
     let message = Message::parse(&datagram).map_err(|_| unexpected("received an invalid STUN message"))?;
-    if message.attribute(attr::DATA) == Some(&word) {
+    if message.attribute(attr::DATA) == Some(&sent[..]) {
         Ok(())
     } else {
         Err(unexpected("relayed data does not match the data that was sent"))
@@ -131,7 +138,13 @@ impl Client {
         request.attribute(attr::NONCE, &self.nonce);
         request.integrity(&self.key);
         self.socket.send(&request.finish()).await?;
-        self.receive().await
+
+        loop {
+            let datagram = self.receive().await?;
+            if !Message::parse(&datagram).is_ok_and(|message| message.class() == Class::Indication) {
+                return Ok(datagram);
+            }
+        }
     }
 
     /// Allocates an IPv4 address, or an IPv6 address if the relay has no IPv4.
@@ -162,6 +175,19 @@ impl Client {
             Ok(answer) if answer.class() == Class::Success => Ok(()),
             _ => Err(unexpected("CreatePermission request was rejected")),
         }
+    }
+
+    /// Sends a Binding request through the relay, and returns it.
+    async fn send_check(&self, peer: SocketAddr, username: &str) -> io::Result<Payload> {
+        let mut check = writer(Class::Request, BINDING)?;
+        check.attribute(attr::USERNAME, username.as_bytes());
+        let check = check.finish();
+
+        let mut indication = writer(Class::Indication, SEND)?;
+        indication.xor_address(attr::XOR_PEER_ADDRESS, peer);
+        indication.attribute(attr::DATA, &check);
+        self.socket.send(&indication.finish()).await?;
+        Ok(check)
     }
 
     /// Ends the allocation, if there is one.
