@@ -7409,7 +7409,7 @@ paths:
               schema:
                 $ref: '#/components/schemas/CreatedSeedInvitation'
               example:
-                docker: docker run --detach --name meetpoint-seed --restart unless-stopped --network host --volume meetpoint-seed:/data meetpoint seed mpi1r4hprq2iswmqliiptqtychuyrilajarwpdxxrskodh4fld2jv2yq
+                docker: docker run --detach --name meetpoint-seed --restart unless-stopped --network host --read-only --cap-drop ALL --security-opt no-new-privileges --volume meetpoint-seed:/data meetpoint seed mpi1r4hprq2iswmqliiptqtychuyrilajarwpdxxrskodh4fld2jv2yq
                 expires_unix_ms: 1795407968536
                 id: r4hprq2iswmqk
                 install: null
@@ -8534,7 +8534,8 @@ paths:
         required: false
         schema:
           type: integer
-          format: int32
+          format: int64
+          maximum: 4294967295
           minimum: 0
         example: 10
       - name: for_s
@@ -9448,10 +9449,11 @@ paths:
       parameters:
       - name: period
         in: query
-        description: Return only days that start with this date prefix, such as `2026-11` or `2026-11-22`.
+        description: Return only this year, month or day (UTC), such as `2027`, `2027-01` or `2027-01-05`.
         required: false
         schema:
           type: string
+          pattern: ^([0-9]{4}(-(0[1-9]|1[0-2])(-(0[1-9]|[12][0-9]))?|-(0[13-9]|1[0-2])-30|-(0[13578]|1[02])-31)?)?$
       - name: user
         in: query
         description: Return only records for this user.
@@ -9521,10 +9523,11 @@ paths:
       parameters:
       - name: period
         in: query
-        description: Return only days that start with this date prefix, such as `2026-11` or `2026-11-22`.
+        description: Return only this year, month or day (UTC), such as `2027`, `2027-01` or `2027-01-05`.
         required: false
         schema:
           type: string
+          pattern: ^([0-9]{4}(-(0[1-9]|1[0-2])(-(0[1-9]|[12][0-9]))?|-(0[13-9]|1[0-2])-30|-(0[13578]|1[02])-31)?)?$
       - name: user
         in: query
         description: Return only records for this user.
@@ -10371,6 +10374,8 @@ components:
           description: |-
             Selectors for the target peers. Accepts the same values as `from`, plus `same-owner` and
             `same-room`. Omit this field to allow actions on the server instead of on peers.
+          maxItems: 64
+          minItems: 1
       additionalProperties: false
     AccessRules:
       type: object
@@ -10393,7 +10398,10 @@ components:
       additionalProperties: false
     AccessTest:
       type: object
-      description: A test that asserts which actions a hypothetical node is allowed or denied.
+      description: |-
+        A test that asserts which actions a hypothetical node is allowed or denied.
+
+        At least one of `allow` and `deny` must contain an action.
       required:
       - from
       properties:
@@ -10402,11 +10410,13 @@ components:
           items:
             type: string
           description: Actions that must be allowed.
+          maxItems: 64
         deny:
           type: array
           items:
             type: string
           description: Actions that must be denied. Use `*` to assert that all actions are denied.
+          maxItems: 64
         from:
           $ref: '#/components/schemas/AccessTestNode'
           description: The node that performs the actions.
@@ -10416,6 +10426,17 @@ components:
             description: The target peer. Omit this field to test actions on the server.
           - type: 'null'
       additionalProperties: false
+      anyOf:
+      - properties:
+          allow:
+            minItems: 1
+        required:
+        - allow
+      - properties:
+          deny:
+            minItems: 1
+        required:
+        - deny
     AccessTestNode:
       type: object
       description: A hypothetical node in an access rule test.
@@ -12041,8 +12062,9 @@ components:
           minimum: 0
         wait_ms:
           type: integer
-          format: int32
+          format: int64
           description: How long to wait for a message if none is pending, in milliseconds. Capped at 20,000.
+          maximum: 4294967295
           minimum: 0
     MetadataSyncBody:
       type: object
@@ -12239,6 +12261,7 @@ components:
           type: string
           description: The cluster's name.
           example: fleet
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
         public_key:
           type:
           - string
@@ -12456,6 +12479,22 @@ components:
           - 'null'
           description: One or more PEM-encoded public keys.
       additionalProperties: false
+      oneOf:
+      - properties:
+          public_key:
+            type: string
+        required:
+        - public_key
+      - properties:
+          jwks:
+            type: object
+        required:
+        - jwks
+      - properties:
+          jwks_url:
+            type: string
+        required:
+        - jwks_url
     NewPublisher:
       type: object
       description: 'A publishing grant: the addresses that a node may publish, and the limits that apply to it.'
@@ -12575,11 +12614,12 @@ components:
           type:
           - integer
           - 'null'
-          format: int32
+          format: int64
           description: |-
             The number of allocations at which the seed's relay is considered full. Omit the field to
             keep the current value, or send 0 to clear it.
           example: 5000
+          maximum: 4294967295
           minimum: 0
         host:
           type:
@@ -12598,6 +12638,7 @@ components:
             The seed's name. If a seed with this name already exists, it is replaced when the invitation
             is used.
           example: cloud
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
         port:
           type: integer
           format: int32
@@ -14158,6 +14199,16 @@ components:
       required:
       - items
       properties:
+        configured:
+          type:
+          - integer
+          - 'null'
+          description: |-
+            The number of additional secrets from `--relay-secret` and `--relay-secret-file`, which can
+            only be changed in the configuration. With replicated servers, this is the leader's number.
+            Omitted if there are none.
+          example: 2
+          minimum: 0
         items:
           type: array
           items:
@@ -14209,11 +14260,12 @@ components:
           type:
           - integer
           - 'null'
-          format: int32
+          format: int64
           description: |-
             The number of allocations at which the seed's relay is considered full. Omit the field to
             keep the current value, or send 0 to clear it.
           example: 5000
+          maximum: 4294967295
           minimum: 0
         host:
           type: string
@@ -14407,7 +14459,7 @@ components:
           type:
           - integer
           - 'null'
-          format: int32
+          format: int64
           description: The number of allocations at which the seed's relay is considered full, if configured.
           minimum: 0
         created_unix_ms:
