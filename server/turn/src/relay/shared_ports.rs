@@ -115,7 +115,7 @@ impl Router {
         self.ports.clone().filter(is_suitable).min_by_key(|port| {
             let load = tables.tenants.load(family, *port);
             let is_remote = self.socket(family, *port).reader != shard;
-            (load.tenants > 0, load.tenants > 0 && is_remote, load.tenants, load.last_added)
+            (load.tenants > 0, is_remote, load.tenants, load.last_added)
         })
     }
 

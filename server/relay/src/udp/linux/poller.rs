@@ -24,6 +24,8 @@ impl Poller {
     }
 
     pub(in crate::udp) fn watch(&mut self, socket: &UdpSocket, token: u64) -> io::Result<()> {
+        // Polling a blocking socket is slower, because the kernel validates its first datagram.
+        socket.set_nonblocking(true)?;
         Ok(self.epoll.add(socket, EpollEvent::new(EpollFlags::EPOLLIN, token))?)
     }
 
