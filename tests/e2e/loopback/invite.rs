@@ -289,6 +289,10 @@ fn deleting_a_machine_locks_it_out_but_not_its_successor() {
     assert_eq!(new_up.wait(STEP_TIMEOUT).expect("it exits").code(), Some(3));
     assert_eq!(new.complaint(&["offers"]).0, Some(3));
     fails(&mut delete(), "not found");
+
+    let only_logged_in = cluster.invited("laptop");
+    succeeds(&mut cluster.operator(&["nodes", "delete", "laptop"]));
+    assert_eq!(only_logged_in.complaint(&["offers"]).0, Some(3));
 }
 
 /// The machine would try to reach itself.

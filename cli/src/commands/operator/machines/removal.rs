@@ -58,7 +58,12 @@ pub(super) async fn delete(at: &ClusterArgs, word: &str) -> Result<(), Failure> 
     let client = Client::new(&at.server, Access::Change)?;
     let nodes_path = cluster_path(at, "nodes");
     let nodes: Vec<Node> = parse(&client.list(&nodes_path, PAGE_SIZE).await?)?;
-    let node = named(&nodes, word)?;
+    let tokens_path = cluster_path(at, "join-tokens");
+    let tokens: Vec<Token> = parse(&client.list(&tokens_path, PAGE_SIZE).await?)?;
+
+    let Ok(node) = named(&nodes, word) else {
+        return delete_unregistered(&client, at, word, &nodes, &tokens).await;
+    };
 
     // In earlier releases, the `name_taken` error tells the operator to delete the old node.
     match hand_over(&client, at, node).await {
@@ -66,8 +71,6 @@ pub(super) async fn delete(at: &ClusterArgs, word: &str) -> Result<(), Failure> 
         result => return result,
     }
 
-    let tokens_path = cluster_path(at, "join-tokens");
-    let tokens: Vec<Token> = parse(&client.list(&tokens_path, PAGE_SIZE).await?)?;
     let own_token = tokens.iter().find(|token| token.machine && node.join_token.as_ref() == Some(&token.id));
     let (path, revoked) = match own_token {
         Some(token) => (format!("{tokens_path}/{}/nodes", segment(&token.id)), "key and join token"),
@@ -77,6 +80,36 @@ pub(super) async fn delete(at: &ClusterArgs, word: &str) -> Result<(), Failure> 
 
     show(&at.server, &json!({ "id": node.id, "name": node.name, "removed": true }), || {
         format!("removed {} and revoked its {revoked}", node.name)
+    })
+}
+
+/// Removes a machine that has logged in but never ran `meetpoint up`. It only has a join token,
+/// which is labeled with its name.
+async fn delete_unregistered(
+    client: &Client,
+    at: &ClusterArgs,
+    name: &str,
+    nodes: &[Node],
+    tokens: &[Token],
+) -> Result<(), Failure> {
+    let is_own = |token: &&Token| {
+        let has_node =
+            nodes.iter().any(|node| !node.ephemeral && node.join_token.as_ref() == Some(&token.id));
+        token.machine && token.state != "revoked" && token.label.eq_ignore_ascii_case(name) && !has_node
+    };
+    let own: Vec<&Token> = tokens.iter().filter(is_own).collect();
+    if own.is_empty() {
+        return Err(Failure::failed(format!(
+            "node {name} not found; check the name with `meetpoint nodes`, which also lists a removed \
+             node as rejected if it has tried to rejoin"
+        )));
+    }
+
+    for token in own {
+        client.delete(&format!("{}/{}/nodes", cluster_path(at, "join-tokens"), segment(&token.id))).await?;
+    }
+    show(&at.server, &json!({ "id": null, "name": name, "removed": true }), || {
+        format!("removed {name} and revoked its join token")
     })
 }
 
