@@ -56,11 +56,13 @@ pub const TLS_HANDSHAKE: u8 = 0x16;
 pub const STUN_REQUEST: u8 = 0;
 /// The ALPN protocol of TURN.
 pub const TURN_ALPN: &[u8] = b"stun.turn";
+/// The ALPN protocol of STUN without TURN (RFC 7443, section 3).
+pub const STUN_ALPN: &[u8] = b"stun.nat-discovery";
 /// Adopted connections that wait for their task.
 const ADOPTION_QUEUE: usize = 64;
 /// The ALPN protocols that a client may offer (RFC 7443, section 3). If this listener is reachable
 /// on port 443, certificate authorities also validate the server here (RFC 8737).
-const ALPN_PROTOCOLS: [&[u8]; 3] = [TURN_ALPN, b"stun.nat-discovery", b"acme-tls/1"];
+const ALPN_PROTOCOLS: [&[u8]; 3] = [TURN_ALPN, STUN_ALPN, b"acme-tls/1"];
 
 /// The listeners for TCP and TLS, before they accept connections.
 pub(crate) struct Streams {

@@ -29,6 +29,7 @@ use meetpoint_io::tls::Validity;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::seed::Host;
 use meetpoint_raft_types::MoveAside;
+use meetpoint_relay::STUN_ALPN;
 use parking_lot::{Mutex, RwLock};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::ServerConfig;
@@ -361,7 +362,7 @@ impl ResolvesServerCert for Identity {
         let issued = match hello.server_name() {
             Some(name) => self.automatic.certificate(name),
             // Some TURN clients verify the host name without sending it.
-            None if hello.alpn().is_none() => {
+            None if hello.alpn().is_none_or(|mut offered| offered.any(|name| name == STUN_ALPN)) => {
                 self.automatic.name().and_then(|name| self.automatic.certificate(name.as_str()))
             }
             None => None,

@@ -92,8 +92,8 @@ const CAUSES: [Cause; 14] = [
     Cause::quota(
         Quota::SharedPorts,
         "--relay-shared-ports",
-        "peer rejected (508): other allocations use the shared ports for this peer's address and \
-         port; share more ports, or give each call its own port on the peer",
+        "no shared port is free for a peer's address and port (508); WebRTC clients may still connect \
+         using another candidate, but if calls fail, share more ports",
         |all| all.relay.refused.shared_ports,
     ),
     Cause::quota(

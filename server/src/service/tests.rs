@@ -57,7 +57,7 @@ pub(crate) async fn open(store: Store, data: Arc<DataDir>, broker: Option<Broker
         broker,
         stun: Vec::new(),
         open_join: false,
-        relay_users: meetpoint_turn::Users::default(),
+        relay_users: Users::default(),
         credential_grace: Duration::ZERO,
     };
     Service::open(store, NOW, context, &TaskTracker::new()).await.unwrap()

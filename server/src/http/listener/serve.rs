@@ -21,7 +21,9 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use meetpoint_acme::{ACME_PROTOCOL, CHALLENGE_PATH};
 use meetpoint_io::frame_queue::limit_unsent_bytes;
-use meetpoint_relay::{ConnectionPermit, RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
+use meetpoint_relay::{
+    ConnectionPermit, RelayHandle, STUN_ALPN, STUN_REQUEST, StreamKind, TLS_HANDSHAKE, TURN_ALPN,
+};
 use socket2::SockRef;
 use tokio::io::AsyncBufReadExt as _;
 use tokio::net::TcpListener;
@@ -53,8 +55,6 @@ pub(crate) const MAX_HEAD_BYTES: usize = 48 * 1024;
 const MAX_HEADERS: usize = 100;
 /// The ALPN protocols, the preferred one first. WebSockets start with an HTTP/1.1 request.
 pub(crate) const PROTOCOLS: [&[u8]; 5] = [b"http/1.1", b"http/1.0", TURN_ALPN, STUN_ALPN, ACME_PROTOCOL];
-/// The ALPN protocol of STUN without TURN (RFC 7443, section 3).
-pub(crate) const STUN_ALPN: &[u8] = b"stun.nat-discovery";
 
 /// The address that the client connected to, on this server or on the one that forwarded the connection.
 #[derive(Debug, Clone, Copy)]
@@ -281,12 +281,8 @@ impl Shared {
                 let mut first = [0];
                 Ok((tcp.peek(&mut first).await? == 1 && first == [STUN_REQUEST]).then_some(StreamKind::Tcp))
             }
-            Either::Right(tls)
-                if tls
-                    .negotiated()
-                    .alpn_protocol()
-                    .is_none_or(|name| name == TURN_ALPN || name == STUN_ALPN) =>
-            {
+            // coturn's clients also offer HTTP, so the negotiated protocol does not identify them.
+            Either::Right(tls) if tls.negotiated().alpn_protocol() != Some(ACME_PROTOCOL) => {
                 let read = self.stop.run_until_cancelled(timeout(self.head_timeout, tls.fill_buf())).await;
                 let start = read.ok_or(io::ErrorKind::Interrupted)???;
                 Ok((start.first() == Some(&STUN_REQUEST)).then_some(StreamKind::Tls))

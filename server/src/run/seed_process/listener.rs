@@ -21,7 +21,9 @@ use hyper_util::rt::TokioIo;
 use meetpoint_acme::{ACME_PROTOCOL, CHALLENGE_PATH};
 use meetpoint_io::frame_queue::limit_unsent_bytes;
 use meetpoint_proto::seed::HOME_OFFLINE;
-use meetpoint_relay::{ConnectionPermit, HandshakeQueue, RelayHandle, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
+use meetpoint_relay::{
+    ConnectionPermit, HandshakeQueue, RelayHandle, STUN_ALPN, StreamKind, TLS_HANDSHAKE, TURN_ALPN,
+};
 use parking_lot::Mutex;
 use rustls::server::Acceptor;
 use serde_json::json;
@@ -34,7 +36,7 @@ use tokio_rustls::TlsAcceptor;
 use tracing::trace;
 
 use super::home::Home;
-use crate::http::listener::serve::{PROTOCOLS, STUN_ALPN};
+use crate::http::listener::serve::PROTOCOLS;
 use crate::http::listener::write_timeout::TimeoutWriter;
 use crate::lifecycle::controls::Controls;
 use crate::net::challenge_listener;
@@ -237,7 +239,9 @@ fn destination(mut record: &[u8], identity: &Identity) -> Option<Destination> {
     let automatic = identity.automatic();
     Some(match offered[..] {
         _ if offered.contains(&PROTOCOL.as_bytes()) => Destination::Link,
-        [TURN_ALPN | STUN_ALPN, ..] => Destination::Relay,
+        // Nodes offer TURN after HTTP for their control channel, but they never offer STUN.
+        [TURN_ALPN, ..] => Destination::Relay,
+        _ if offered.contains(&STUN_ALPN) => Destination::Relay,
         [ACME_PROTOCOL] if automatic.challenges.tls_response(&hello).is_some() => Destination::Challenge,
         // Browsers use ALPN for HTTPS, as do nodes and the CLI, but Chromium omits it for TURN.
         [] if hello.server_name().is_some_and(|name| automatic.certificate(name).is_some()) => {

@@ -69,7 +69,7 @@ fn a_proxy_that_inspects_tls_and_passes_no_websocket_is_named_and_works_once_tru
 fn other_clients_get_stun_at_the_control_port() {
     const CLIENTS: &str = "
 import socket, ssl, sys
-for protocols in (['stun.turn'], [], None):
+for protocols in (['stun.turn'], ['http/1.1', 'stun.turn', 'stun.nat-discovery'], [], None):
     stream = socket.create_connection((sys.argv[1], 8080), 20)
     if protocols is not None:
         context = ssl._create_unverified_context()
@@ -80,7 +80,7 @@ for protocols in (['stun.turn'], [], None):
     let Some(rig) = Rig::new("other_clients_get_stun_at_the_control_port", &["python3"], &[]) else { return };
     prints(
         rig.site.host.command("python3").args(["-c", CLIENTS, &SERVER_ADDRS[0].to_string()]),
-        "0101 0101 0101",
+        "0101 0101 0101 0101",
     );
 }
 
