@@ -77,7 +77,8 @@ fn shared_ports(import: &mut Import, threads: u16) {
     import.set_checked(&line, "relay-shared-ports", format!("{first}-{last}"));
     let advice = format!(
         "allow inbound UDP ports {first}-{last}; the size of this range limits how many clients can \
-         reach the same peer address and port"
+         reach the same peer address and port, and clients without ICE (such as turnutils_uclient -y) \
+         may be unable to reach each other"
     );
     import.remark(Section::Check, &line, advice);
 }
