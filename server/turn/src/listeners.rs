@@ -126,6 +126,11 @@ impl Listeners {
         })
     }
 
+    /// Returns the UDP listeners on the primary address and the main port, IPv4 first.
+    pub(crate) fn main(&self) -> [Option<ListenerInfo>; 2] {
+        [self.ipv4, self.ipv6].map(|by_role| self.get(by_role[ListenerRole::PrimaryMain.index()]?).copied())
+    }
+
     /// Changes the addresses by which clients know the listeners, in the order of their ids.
     pub(crate) fn set_addrs(&mut self, addrs: &[SocketAddr]) {
         for (listener, addr) in self.all.iter_mut().zip(addrs) {

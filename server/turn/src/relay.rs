@@ -12,6 +12,7 @@
 //! * `port_pool` tracks which ports are free and which shard owns each port in use. `ports` tracks
 //!   the relay sockets of one shard.
 //! * `shared_ports` finds the allocation for a packet if all allocations share a few ports.
+//!   `trunk` then carries the packets of nodes between relays.
 //! * `peers` decides which addresses are allowed as peers.
 //! * `introductions` tracks which nodes may exchange packets between their relayed addresses.
 //! * `data` relays packets. It searches one hash table and two short lists, without locking or
@@ -65,6 +66,7 @@ mod shard_messages;
 mod shared_ports;
 mod slab;
 mod table;
+mod trunk;
 mod usage;
 
 use std::net::{IpAddr, SocketAddr};
@@ -91,7 +93,7 @@ pub use usage::Usage;
 use crate::config::{ListenerId, Transport};
 use crate::counters::Traffic;
 use crate::holder::Holder;
-use crate::listeners::Listeners;
+use crate::listeners::{ListenerInfo, Listeners};
 use crate::shared::ShardId;
 use peers::PeerRules;
 use port_pool::PortPool;
@@ -120,6 +122,7 @@ pub(crate) struct SharedRelay {
     idle: Arc<eviction::IdleAllocations>,
     rules: PeerRules,
     router: Option<Arc<Router>>,
+    main_listeners: [Option<ListenerInfo>; 2],
 }
 
 impl SharedRelay {
@@ -136,7 +139,14 @@ impl SharedRelay {
         rules.listening_ports().chain(shared_ports).for_each(|port| ports.withhold(port));
 
         let router = config.shared_ports.clone().map(|ports| Arc::new(Router::new(ports, shards, hasher)));
-        Self { ports, quotas: Arc::new(Quotas::new(limits, hasher)), idle: Arc::default(), rules, router }
+        Self {
+            ports,
+            quotas: Arc::new(Quotas::new(limits, hasher)),
+            idle: Arc::default(),
+            rules,
+            router,
+            main_listeners: listeners.main(),
+        }
     }
 }
 
@@ -222,7 +232,7 @@ pub enum Relay<'a> {
         dont_fragment: bool,
     },
     /// From a listener to a client: `head`, `payload` and `tail` as one datagram, or one after the other in the client's
-    /// stream.
+    /// stream. Packets for another relay that shares ports are sent in the same way.
     ToClient {
         /// The listener it leaves from.
         listener: ListenerId,

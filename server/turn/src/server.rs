@@ -271,6 +271,12 @@ impl StunServer {
         {
             return relay.channel_data(now, tuple, payload, &mut self.counters.relay);
         }
+        if let Some(relay) = &mut self.relay
+            && relay.is_trunk_packet(payload)
+        {
+            return relay.receive_from_trunk(now, source, payload, &mut self.counters.relay);
+        }
+
         let message = Message::parse(payload);
         if let (Ok(message), Some(relay)) = (&message, &mut self.relay)
             && (message.class(), message.method()) == (Class::Indication, SEND)

@@ -154,6 +154,11 @@ impl AllocationTable {
         let to = match self.route(now, from, holder, peer, payload) {
             Ok(Route::Socket(from)) => return Some(Relay::ToPeer { from, to: peer, payload, dont_fragment }),
             Ok(Route::Client(to)) => to,
+            Ok(Route::Trunk) => {
+                return self
+                    .send_on_trunk(from, peer, payload)
+                    .or_else(|| drop_packet(&mut counters.dropped.no_route));
+            }
             Err(error) => {
                 if let RouteError::Limit(quota) = error {
                     counters.refused.count(quota);
@@ -190,12 +195,12 @@ impl AllocationTable {
         match self.ports.get(from).and_then(|port| port.lease.tenancy.as_ref()) {
             Some(tenancy) => tenancy.route(now, peer, is_inside, payload),
             None if is_inside => Ok(Route::Client(peer)),
-            None => Err(RouteError::NoRoute),
+            None => Ok(Route::Trunk),
         }
     }
 
     /// Passes a packet to the shard that has the relay port `to`, which may be this one.
-    fn dispatch<'a>(
+    pub(super) fn dispatch<'a>(
         &mut self,
         now: Instant,
         (from, holder): (SocketAddr, Holder),
@@ -209,7 +214,8 @@ impl AllocationTable {
         }
     }
 
-    /// Delivers a packet from a relayed address or a shared port. `to` must belong to this shard.
+    /// Delivers a packet from a relayed address, a shared port or another relay. `to` must belong
+    /// to this shard.
     pub(crate) fn relay_between_clients<'a>(
         &mut self,
         now: Instant,
@@ -222,10 +228,21 @@ impl AllocationTable {
             return drop_packet(&mut counters.dropped.no_allocation);
         };
 
-        let relay = self.deliver(now, client, from, Some(holder), payload, counters)?;
-        if self.router.is_none() || self.rules.is_relayed(holder, from) {
-            counters.inside.count(payload.len());
+        let is_inside = match holder {
+            _ if self.router.is_none() => true,
+            Holder::Node(_) => self.rules.is_relay_ip(from.ip()),
+            Holder::Other => self.rules.is_relayed(holder, from),
+        };
+        if !is_inside {
+            // Shared ports only lead to tenants, and the trunk only leads to nodes.
+            if (holder == Holder::Other) != (self.slab.get(client)?.holder == Holder::Other) {
+                return drop_packet(&mut counters.dropped.no_route);
+            }
+            return self.deliver(now, client, from, None, payload, counters);
         }
+
+        let relay = self.deliver(now, client, from, Some(holder), payload, counters)?;
+        counters.inside.count(payload.len());
         Some(relay)
     }
 

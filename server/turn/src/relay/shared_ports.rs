@@ -4,9 +4,11 @@
 //! opened for it. The shards use this address to pass packets to each other.
 //!
 //! A Meetpoint node is given its internal address as its relayed address. It can therefore talk to
-//! any number of nodes on this relay, but to no other peer. Any other client becomes a *tenant* of
-//! a shared port, and has the same relayed address as that port's other tenants. The [`Router`]
-//! decides which tenant a packet is meant for, and drops the packet instead of guessing:
+//! any number of nodes on this relay or [on similar ones](super::trunk), but to no other peer.
+//!
+//! Any other client becomes a *tenant* of a shared port, and has the same relayed address as that
+//! port's other tenants. The [`Router`] decides which tenant a packet is meant for, and drops the
+//! packet instead of guessing:
 //!
 //! * [`flows`] routes packets between a tenant and a peer outside the server.
 //! * [`pairs`] routes packets between two tenants.
@@ -61,6 +63,8 @@ pub(crate) enum Route {
     Socket(RelayId),
     /// The packet goes to the allocation that has this internal address.
     Client(SocketAddr),
+    /// The packet is from a node, and can only go to another relay.
+    Trunk,
 }
 
 /// Why a tenant cannot use a peer address.

@@ -13,6 +13,7 @@ use meetpoint_stun::Payload;
 use crate::auth::Credential;
 use crate::five_tuple::FiveTuple;
 use crate::io::Output;
+use crate::listeners::ListenerInfo;
 use crate::relay::allocation::Allocation;
 use crate::relay::eviction::IdleAllocations;
 use crate::relay::hash::{self, ClientHasher};
@@ -85,6 +86,7 @@ pub(crate) struct AllocationTable {
     pub(super) rules: PeerRules,
     /// Set if allocations share ports.
     pub(super) router: Option<Arc<Router>>,
+    pub(super) main_listeners: [Option<ListenerInfo>; 2],
     pub(super) slab: Slab<Allocation>,
     pub(super) reservations: BTreeMap<[u8; 8], Reservation>,
     pub(super) supports_dont_fragment: bool,
@@ -120,6 +122,7 @@ impl AllocationTable {
             ports: Ports::new(shard, Arc::clone(&relay.ports)),
             rules: relay.rules.clone(),
             router: relay.router.clone(),
+            main_listeners: relay.main_listeners,
             slab: Slab::default(),
             reservations: BTreeMap::new(),
             supports_dont_fragment: config.dont_fragment,

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 
 use crate::common::{addr, error, raw};
 use crate::shards::{Shards, shards};
-use crate::turn::{Attr, CHANNEL, Client, PEER, TRANSPORT, relayed, write};
+use crate::turn::{Attr, CHANNEL, Client, PEER, TRANSPORT, relayed, to_client, write};
 
 const FIRST_PORT: u16 = 50_000;
 const SHARDS: u8 = 2;
@@ -321,6 +321,31 @@ fn a_node_reaches_many_nodes_but_no_other_peer() {
     assert_eq!(world.send(0, PEER, b"x"), Fate::Dropped);
     let browser = world.add("user");
     assert_eq!(world.permit_client(browser, 0), Some(403));
+}
+
+#[test]
+fn packets_from_another_relay_reach_only_nodes_that_permit_it() {
+    const REMOTE_NODE: &str = "30.0.0.1:60000";
+    const REMOTE_RELAY: &str = "30.0.0.1:3478";
+    let wrapped =
+        |from: u16, to: u16| [&b"\xffMP1"[..], &from.to_be_bytes(), &to.to_be_bytes(), b"x"].concat();
+
+    let mut world = World::new(1, 1);
+    let [node, _without_permission] =
+        [1, 2].map(|id| world.add(&node_user(&PresenceId::from_bytes([id; 16]))));
+    assert_eq!([world.permit(0, REMOTE_NODE), world.permit(node, REMOTE_NODE)], [None; 2]);
+
+    let sent = world.shards.at(shard_of(node)).send(&world.clients[node], REMOTE_NODE, b"x");
+    assert_eq!(sent, to_client(REMOTE_RELAY, &wrapped(world.port(node), 60_000)));
+
+    for port in (FIRST_PORT..FIRST_PORT + 100).chain([0, u16::MAX]) {
+        let datagram = wrapped(60_000, port);
+        let rig = &mut world.shards.at(0).rig;
+        let relay = rig.server.datagram(rig.now, rig.at, None, addr(REMOTE_RELAY), &datagram);
+
+        let expected = if port == world.port(node) { Fate::Client(node) } else { Fate::Dropped };
+        assert_eq!(world.follow(relay), expected);
+    }
 }
 
 #[test]
