@@ -89,7 +89,7 @@ impl fmt::Display for CertificateWarning {
                 write!(
                     f,
                     "failed to obtain a certificate for {name}, and {effect}: {reason}. The server \
-                     will retry. Validation requires inbound TCP port 443 or 80",
+                     will retry",
                 )
             }
             Self::Unusable(reason) => write!(

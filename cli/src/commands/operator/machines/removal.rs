@@ -120,7 +120,7 @@ async fn hand_over(client: &Client, at: &ClusterArgs, node: &Node) -> Result<(),
     client.call(Method::POST, &path, None).await?;
 
     show(&at.server, &json!({ "id": id, "name": name, "replaced": true, "changed": true }), || {
-        format!("{name} is ready to be replaced; run `meetpoint up` on the new machine")
+        format!("removed the old {name}; run `meetpoint up` on the new machine")
     })
 }
 
