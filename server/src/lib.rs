@@ -122,5 +122,6 @@ pub fn openapi_yaml() -> String {
 }
 
 /// The `tracing` target of the log lines about failed TURN logins. These lines are already rate
-/// limited, and tools such as fail2ban need each of them, so a subscriber must not deduplicate them.
+/// limited, and tools such as fail2ban need each of them, so a subscriber must not deduplicate
+/// them.
 pub const FAILED_LOGIN_TARGET: &str = "meetpoint_server::failed_login";

@@ -94,7 +94,8 @@ pub struct Connection {
 pub struct HttpConnection {
     /// The bytes to and from the host, or to and from `forwarder`.
     pub stream: Box<dyn ByteStream>,
-    /// The proxy that forwards each request. Pass it to [`Request::via`](crate::http::Request::via).
+    /// The proxy that forwards each request. Pass it to
+    /// [`Request::via`](crate::http::Request::via).
     pub forwarder: Option<Proxy>,
 }
 

@@ -50,7 +50,8 @@ impl HostName {
         format!("{offer}-{node}").replace(['.', '_'], "-").trim_matches('-').parse()
     }
 
-    /// The full name: a single label is put below `domain`. `None` if that needs a domain and there is none.
+    /// The full name: a single label is put below `domain`. `None` if that needs a domain and there
+    /// is none.
     #[must_use]
     pub fn below(&self, domain: Option<&Self>) -> Option<Self> {
         if self.is_label() { format!("{self}.{}", domain?).parse().ok() } else { Some(self.clone()) }

@@ -24,8 +24,8 @@ pub(crate) const FINGERPRINT_LEN: usize = ATTRIBUTE_HEADER_LEN + 4;
 pub(crate) const MAX_UNKNOWN: usize = 32;
 
 /// The shortest request that gets a challenge, without its FINGERPRINT: an Allocate with nothing but
-/// REQUESTED-TRANSPORT, which has 28 bytes. With the default realm, the challenge has three times as
-/// many. A shorter request gets 400, because a challenge would amplify it more than that.
+/// REQUESTED-TRANSPORT, which has 28 bytes. With the default realm, the challenge has three times
+/// as many. A shorter request gets 400, because a challenge would amplify it more than that.
 const SHORTEST_CHALLENGED_LEN: usize = HEADER_LEN + ATTRIBUTE_HEADER_LEN + 4;
 
 /// A request and where it came from.

@@ -195,8 +195,8 @@ impl AllocationTable {
             if self.rules.is_relayed(allocation.holder, peer) && self.rules.is_seen(peer.ip()) {
                 (lease.seen(), Some(InsidePair { own: allocation.holder, sender }))
             } else if self.rules.is_relay_ip(peer.ip()) || self.rules.is_here(peer.ip()) {
-                // Peers on this machine are not offloaded: each allocation changes which of its ports are
-                // allowed.
+                // Peers on this machine are not offloaded: each allocation changes which of its
+                // ports are allowed.
                 return None;
             } else {
                 (lease.bind(), None)
