@@ -114,10 +114,12 @@ pub(crate) fn pods() -> Vec<Launch> {
     let set = &of("StatefulSet")["spec"];
     let container = &set["template"]["spec"]["containers"][0];
     assert_eq!(text(&container["image"]), format!("meetpoint:{}", env!("CARGO_PKG_VERSION")));
-    let (name, domain) = (text(&of("StatefulSet")["metadata"]["name"]), text(&set["serviceName"]));
+    let name = text(&of("StatefulSet")["metadata"]["name"]);
+    let domain = text(&set["serviceName"]);
     let pods = 0..set["replicas"].as_u64().expect("a number");
     let plan = |pod| {
-        let (name, host) = (format!("{name}-{pod}"), format!("{name}-{pod}.{domain}"));
+        let name = format!("{name}-{pod}");
+        let host = format!("{name}.{domain}");
         Launch { args: list(&container["args"]), env: of_pod(&container["env"], &name, &host) }
     };
     pods.map(plan).collect()
