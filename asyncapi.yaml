@@ -116,6 +116,12 @@ channels:
         $ref: '#/components/messages/nodeApproval'
       nodeRename:
         $ref: '#/components/messages/nodeRename'
+      roomJoin:
+        $ref: '#/components/messages/roomJoin'
+      roomLeave:
+        $ref: '#/components/messages/roomLeave'
+      roomClose:
+        $ref: '#/components/messages/roomClose'
       seedStatus:
         $ref: '#/components/messages/seedStatus'
       seedRelay:
@@ -257,6 +263,9 @@ operations:
     - $ref: '#/channels/events/messages/pathEnd'
     - $ref: '#/channels/events/messages/nodeApproval'
     - $ref: '#/channels/events/messages/nodeRename'
+    - $ref: '#/channels/events/messages/roomJoin'
+    - $ref: '#/channels/events/messages/roomLeave'
+    - $ref: '#/channels/events/messages/roomClose'
     - $ref: '#/channels/events/messages/seedStatus'
     - $ref: '#/channels/events/messages/seedRelay'
     - $ref: '#/channels/events/messages/clusterState'
@@ -452,6 +461,21 @@ components:
         and `node:announce`.
       payload:
         $ref: '#/components/schemas/NodeRename'
+    roomJoin:
+      name: room:join
+      summary: A node entered a room. This is repeated when a node re-enters after reconnecting.
+      payload:
+        $ref: '#/components/schemas/RoomJoin'
+    roomLeave:
+      name: room:leave
+      summary: A node is no longer in a room.
+      payload:
+        $ref: '#/components/schemas/RoomLeave'
+    roomClose:
+      name: room:close
+      summary: A moderator closed a room. This follows a `room:leave` event for each member.
+      payload:
+        $ref: '#/components/schemas/RoomClose'
     seedStatus:
       name: seed:status
       summary: A seed was added or deleted, or its status or settings changed.
@@ -782,6 +806,11 @@ components:
       type: string
       minLength: 52
       maxLength: 52
+    NodeOwner:
+      description: The user who owns the node. Omitted if the node has no owner.
+      type: string
+      minLength: 1
+      maxLength: 255
     Reason:
       description: A stable reason code, or null if there is none.
       type: [string, 'null']
@@ -801,6 +830,8 @@ components:
             properties:
               node:
                 $ref: '#/components/schemas/NodeId'
+              owner:
+                $ref: '#/components/schemas/NodeOwner'
               name:
                 type: string
                 minLength: 1
@@ -824,6 +855,8 @@ components:
             properties:
               node:
                 $ref: '#/components/schemas/NodeId'
+              owner:
+                $ref: '#/components/schemas/NodeOwner'
               graceful:
                 description: Whether the node disconnected gracefully.
                 type: boolean
@@ -841,6 +874,8 @@ components:
             properties:
               node:
                 $ref: '#/components/schemas/NodeId'
+              owner:
+                $ref: '#/components/schemas/NodeOwner'
               status:
                 description: >-
                   `introduced` means that the node requested a connection to `peer`, and the server
@@ -870,6 +905,8 @@ components:
             properties:
               node:
                 $ref: '#/components/schemas/NodeId'
+              owner:
+                $ref: '#/components/schemas/NodeOwner'
               class:
                 enum: [Loopback, Private, Unreachable, PublicUndefined, PublicReachable, PublicOpen]
               evidence:
@@ -978,6 +1015,8 @@ components:
             properties:
               node:
                 $ref: '#/components/schemas/NodeId'
+              owner:
+                $ref: '#/components/schemas/NodeOwner'
               name:
                 type: string
                 minLength: 1
@@ -986,6 +1025,64 @@ components:
                 type: string
                 minLength: 1
                 maxLength: 63
+    RoomJoin:
+      allOf:
+      - $ref: '#/components/schemas/OfCluster'
+      - type: object
+        properties:
+          type:
+            const: room:join
+          data:
+            type: object
+            additionalProperties: false
+            required: [room, node, owner]
+            properties:
+              room:
+                type: string
+                minLength: 1
+                maxLength: 255
+              node:
+                $ref: '#/components/schemas/NodeId'
+              owner:
+                type: [string, 'null']
+    RoomLeave:
+      allOf:
+      - $ref: '#/components/schemas/OfCluster'
+      - type: object
+        properties:
+          type:
+            const: room:leave
+          data:
+            type: object
+            additionalProperties: false
+            required: [room, node, owner, cause]
+            properties:
+              room:
+                type: string
+                minLength: 1
+                maxLength: 255
+              node:
+                $ref: '#/components/schemas/NodeId'
+              owner:
+                type: [string, 'null']
+              cause:
+                enum: [left, disconnected, denied, removed, closed]
+    RoomClose:
+      allOf:
+      - $ref: '#/components/schemas/OfCluster'
+      - type: object
+        properties:
+          type:
+            const: room:close
+          data:
+            type: object
+            additionalProperties: false
+            required: [room]
+            properties:
+              room:
+                type: string
+                minLength: 1
+                maxLength: 255
     SeedStatus:
       allOf:
       - $ref: '#/components/schemas/OfCluster'

@@ -32,6 +32,7 @@ mod leases;
 mod lockouts;
 mod logins;
 pub(crate) mod machines;
+mod node_accounts;
 mod node_acts;
 pub(crate) mod passes;
 pub mod programs;
@@ -45,6 +46,7 @@ mod relay_usage;
 mod rename;
 pub(crate) mod restore;
 mod revocations;
+mod rooms;
 pub(crate) mod scoped_tokens;
 mod seeds;
 mod token_keys;
@@ -115,6 +117,7 @@ pub(crate) struct Service {
     recent_decisions: Arc<parking_lot::Mutex<node_acts::RecentDecisions>>,
     events: Hub,
     fleet: Fleet,
+    node_accounts: node_accounts::NodeAccounts,
     /// One backup at a time: each takes as much disk space as the registry.
     backups: Arc<Semaphore>,
     /// The damage that the check of the registry has found.
@@ -190,6 +193,7 @@ impl Service {
                     Change::Leases,
                     Change::Rules(None),
                     Change::Issuers,
+                    Change::RoomBans,
                 ];
                 kinds.into_iter().for_each(|change| tx.mark_changed(change));
                 Ok(())
@@ -213,6 +217,7 @@ impl Service {
             recent_decisions: Arc::default(),
             events,
             fleet: Fleet::default(),
+            node_accounts: node_accounts::NodeAccounts::default(),
             backups: Arc::new(Semaphore::new(1)),
             registry_fault: OnceLock::new(),
             publisher_ended,

@@ -30,6 +30,7 @@ pub(crate) mod relay_limits;
 pub(crate) mod relay_usage;
 pub(crate) mod replica;
 pub(crate) mod revocations;
+pub(crate) mod room_bans;
 pub(crate) mod rules;
 pub(crate) mod scoped_tokens;
 pub(crate) mod seeds;
@@ -57,7 +58,7 @@ use crate::telemetry::metrics::instruments::{SqliteOp, SqliteTimes};
 pub(crate) use check::check_at_start;
 pub(crate) use damage::{Damaged, Unparsed};
 use damage::{parse_page, parse_rows, with_id, with_name};
-pub(crate) use tx::{Change, NodeChange, Rows, Tx};
+pub(crate) use tx::{Change, LimitedRows, NodeChange, Rows, Tx};
 use writer::Writer;
 pub(crate) use writer::{Commit, Ended, Job, Replicas};
 

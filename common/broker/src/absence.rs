@@ -15,7 +15,7 @@ use meetpoint_proto::wire::MAX_ROOMS_PER_NODE;
 use meetpoint_proto::{ClusterName, NodeId};
 
 use crate::Broker;
-use crate::api::ConnId;
+use crate::api::{ConnId, Departure};
 use crate::state::{AbsentNode, GRACE, Presence, Timer};
 
 /// The grace period at a leaderless server: the life of a certificate.
@@ -32,6 +32,7 @@ impl Broker {
     pub(crate) fn begin_standing(&mut self, now: Instant, conn: ConnId, presence: &mut Presence) {
         let attestation = self.conns.get_mut(&conn).and_then(|state| state.attestation.take());
         let attestation = attestation.map(|boxed| *boxed).unwrap_or_default();
+        let now_unix_s = self.unix_ms(now) / 1000;
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
         let before =
             cluster.access.take_absent(presence.node).filter(|absent| absent.instance == presence.instance);
@@ -42,13 +43,18 @@ impl Broker {
         standing.pass = attestation.pass;
         if let Some(before) = before.and_then(|absent| absent.standing) {
             standing.former_rooms = before.former_rooms;
+            standing.former_rooms.retain(|room| {
+                cluster.access.removal(now_unix_s, room, presence.node, standing.pass.as_ref()).is_none()
+            });
+            cluster.access.rejoined.insert(presence.node);
+
             // A node that is back has only the usual time to enter its rooms.
             let timer = Timer::Grace(Box::new((presence.cluster.clone(), presence.node)));
             let until = self.timers.get(&timer).map(|until| until.min(now + GRACE));
             self.timers.set(timer, until);
         }
         standing.refresh(cluster.access.rules.as_deref());
-        cluster.access.add_owned(standing, conn);
+        cluster.access.add_to_groups(standing, conn);
     }
 
     /// Takes a presence that has ended out of rooms and watches, and begins its grace period.
@@ -57,10 +63,11 @@ impl Broker {
         let name = &presence.cluster;
         let node = presence.node;
         for room in &standing.rooms {
-            self.remove_from_room(now, name, room, (conn, node));
+            self.remove_from_room(now, name, room, conn, Departure::Disconnected);
         }
         let Some(cluster) = self.clusters.get_mut(name) else { return };
-        cluster.access.remove_owned(&standing, conn);
+        cluster.access.remove_from_groups(&standing, conn);
+        cluster.access.rejoined.remove(&node);
         for peer in presence.access.watched.keys() {
             cluster.access.watches.remove(&(*peer, conn));
         }
@@ -111,6 +118,7 @@ impl Broker {
     pub(crate) fn end_grace(&mut self, now: Instant, name: &ClusterName, node: NodeId) {
         self.timers.set(Timer::Grace(Box::new((name.clone(), node))), None);
         let Some(cluster) = self.clusters.get_mut(name) else { return };
+        cluster.access.rejoined.remove(&node);
         let standing = if let Some(&conn) = cluster.members.get(&node) {
             self.presence_mut(conn).map(|presence| &mut presence.access.standing)
         } else if let Some(absent) = cluster.access.absent.get_mut(&node) {

@@ -5,6 +5,7 @@ mod holder;
 mod input;
 mod lease;
 mod output;
+mod room;
 mod seeds;
 mod view;
 
@@ -15,6 +16,7 @@ pub use input::{
 };
 pub use lease::{Author, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};
+pub use room::{BanTarget, Departure, RemovalPreview, RoomBan, RoomBanKey, RoomChange};
 pub use seeds::{LinkedSeed, RelayRoundTrip, Seeds, seed_relay_id, server_relay_id};
 pub use view::{
     Census, Forecast, MemberState, MemberView, NotAnnounced, PairAttempt, PathView, PeerView, PresenceView,

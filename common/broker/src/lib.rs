@@ -92,11 +92,12 @@ use std::time::{Duration, Instant};
 
 pub use announcements::ANNOUNCED_FOR;
 pub use api::{
-    AdmissionProof, AdmitRequest, AnnouncedNode, Author, Census, ClusterConfig, ConnId, Disconnect, Event,
-    Forecast, HolderOrder, HolderReport, Input, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker,
-    LinkedSeed, MemberState, MemberView, NotAnnounced, Output, PairAttempt, PathView, PeerView, PresenceView,
-    RefusedView, RelayAccess, RelayRoundTrip, SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide,
-    TokenProof, seed_relay_id, server_relay_id,
+    AdmissionProof, AdmitRequest, AnnouncedNode, Author, BanTarget, Census, ClusterConfig, ConnId, Departure,
+    Disconnect, Event, Forecast, HolderOrder, HolderReport, Input, LeaseAct, LeaseChange, LeaseChanged,
+    LeaseHolder, LeaseTaker, LinkedSeed, MemberState, MemberView, NotAnnounced, Output, PairAttempt,
+    PathView, PeerView, PresenceView, RefusedView, RelayAccess, RelayRoundTrip, RemovalPreview, RoomBan,
+    RoomBanKey, RoomChange, SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide, TokenProof,
+    seed_relay_id, server_relay_id,
 };
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};
 pub use keepalive::{Keepalive, KeepaliveAction, KeepaliveTiming};
@@ -210,9 +211,7 @@ impl Broker {
                 self.complete_join(now, conn, not_after_unix_s, credential, resume_token);
             }
             Input::Refused { conn, code, detail } => self.handle_registry_rejection(now, conn, code, detail),
-            Input::Held { conn, wait } => {
-                self.refuse(now, conn, Refusal::new(Code::RateLimited).retry_after_ms(millis(wait).max(1)));
-            }
+            Input::Held { conn, wait } => self.hold_join(now, conn, wait),
             Input::Absent { conn, request, registered, refusal } => {
                 if !registered.is_some_and(|node| self.await_return(now, conn, request, Some(node))) {
                     self.reject_absent_peer(conn, request, refusal);
@@ -231,10 +230,7 @@ impl Broker {
             Input::Proven { conn, source, member, certificate } => {
                 self.proven(now, conn, addr::unmap(source), *member, *certificate);
             }
-            Input::Wall { unix_ms } => {
-                self.time_returns(now);
-                self.wall(now, unix_ms);
-            }
+            Input::Wall { unix_ms } => self.set_wall_clock(now, unix_ms),
             Input::Relay(access) => self.relay = access,
             Input::Servers(servers) => self.set_servers(now, servers),
             Input::ServerRelayStates(states) => self.set_server_relay_states(now, states),
@@ -262,10 +258,23 @@ impl Broker {
                 self.set_attributes(now, &cluster, node, attributes);
             }
             Input::LockOut { cluster, owner } => self.lock_out(now, &cluster, &owner),
+            Input::RoomBan { cluster, key, ban } => self.set_room_ban(now, &cluster, key, ban),
+            Input::PassesFound { conn, expiries } => self.passes_found(now, conn, expiries),
+            Input::NameFromPass { conn, name } => self.assign_name(conn, Some(name)),
+            Input::RelayQuota { presence, exhausted } => self.set_relay_quota(presence, exhausted),
             Input::EndPass { cluster, node } => self.expel(now, &cluster, node, Code::BadPass),
             Input::Drain { until } => self.drain(now, until),
             Input::Shutdown => self.shutdown(now),
         }
+    }
+
+    fn hold_join(&mut self, now: Instant, conn: ConnId, wait: Duration) {
+        self.refuse(now, conn, Refusal::new(Code::RateLimited).retry_after_ms(millis(wait).max(1)));
+    }
+
+    fn set_wall_clock(&mut self, now: Instant, unix_ms: u64) {
+        self.time_returns(now);
+        self.wall(now, unix_ms);
     }
 
     /// Handles expired timers.
@@ -283,6 +292,7 @@ impl Broker {
                 Timer::Removals(cluster) => self.removals_due(now, cluster),
                 Timer::Lagging(cluster) => self.search_lagging(now, &cluster),
                 Timer::Recovery(cluster) => self.review_permits(now, &cluster),
+                Timer::UnknownPeers(conn) => self.review_unknown_peers(now, conn),
                 Timer::Listings(cluster) => self.update_listings(now, &cluster),
                 Timer::Discovery(conn) => self.discovery_timeout(now, conn),
                 Timer::Probation(conn) => self.probation_timeout(now, conn),

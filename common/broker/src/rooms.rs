@@ -3,24 +3,42 @@
 //!
 //! Rooms are kept only in memory, so a node re-enters its rooms at the start of each session.
 
+mod bans;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Instant;
 
+use meetpoint_proto::access::check_room_name;
 use meetpoint_proto::name::MAX_NAME_LEN;
 use meetpoint_proto::wire::{
     MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, Profile, Refusal, RoomMember, RoomUpdate, ServerMessage, encode,
 };
-use meetpoint_proto::{ClusterName, Code, NodeId, NodeName};
+use meetpoint_proto::{ClusterName, Code, NodeId};
 
-use crate::api::ConnId;
+use crate::api::{ConnId, Departure, Event, Output, RoomChange};
 use crate::state::RoomEntry;
 use crate::{Broker, millis};
 
-/// A page of members ends after this size, because a connection's buffers do not shrink. One member has at most 4 KiB.
+/// A page of members ends after this size, because a connection's buffers do not shrink. One
+/// member has at most 12 KiB.
 const PAGE_BYTES: usize = 16 << 10;
 
 impl Broker {
+    /// Returns the name and member count of each room that sorts after `after`.
+    pub fn rooms(&self, cluster: &ClusterName, after: &str) -> impl Iterator<Item = (&str, usize)> {
+        let range = (Bound::Excluded(after), Bound::Unbounded);
+        let rooms = self.clusters.get(cluster).map(|cluster| cluster.access.rooms.range::<str, _>(range));
+        rooms.into_iter().flatten().map(|(name, members)| (name.as_str(), members.len()))
+    }
+
+    /// Returns the members of a room.
+    pub fn room_members(&self, cluster: &ClusterName, room: &str) -> impl Iterator<Item = &RoomMember> {
+        let members = self.clusters.get(cluster).and_then(|cluster| cluster.access.rooms.get(room));
+        members.into_iter().flat_map(BTreeMap::values).map(|entry| &entry.member)
+    }
+
     /// The rooms that a node is in.
     #[must_use]
     pub fn rooms_of(&self, cluster: &ClusterName, node: &NodeId) -> Vec<String> {
@@ -52,7 +70,7 @@ impl Broker {
             // The answer to the longest request has to fit a frame too.
             let shown: String = room.chars().take(16 * MAX_NAME_LEN).collect();
             self.send_update(now, conn, frame(&shown, RoomUpdate::Refused(refusal)));
-            return self.leave_room(now, conn, room);
+            return self.leave_room(now, conn, room, Departure::Denied);
         }
         self.describe(now, conn, room, profile.metadata);
         let members = self.cluster_of(conn).and_then(|cluster| cluster.access.rooms.get(room));
@@ -72,14 +90,20 @@ impl Broker {
         room: &str,
         profile: &Profile,
     ) -> Result<(), Refusal> {
+        let now_unix_s = self.unix_ms(now) / 1000;
         let member = self.with_cluster_mut(conn).filter(|(_, cluster)| cluster.config.home.is_none());
         let (presence, cluster) = member.ok_or_else(|| Refusal::new(Code::NotHome))?;
-        room.parse::<NodeName>().map_err(|error| Refusal::new(Code::BadName).detail(error))?;
+        check_room_name(room)
+            .map_err(|error| Refusal { hint: error.to_string(), ..Refusal::new(Code::BadName) })?;
         profile.check().map_err(|error| Refusal::new(Code::BadMessage).detail(error))?;
+
         let standing = &presence.access.standing;
         if !standing.may_enter(cluster.access.rules.as_deref(), room) {
             return Err(forbidden(room));
         }
+        // This check comes second so that strangers cannot read the moderator's reason.
+        cluster.access.check_bans(now_unix_s, room, presence.node, standing)?;
+
         let is_new = !standing.rooms.contains(room);
         if is_new && standing.rooms.len() >= MAX_ROOMS_PER_NODE {
             return Err(Refusal::new(Code::TooManyRooms));
@@ -99,14 +123,19 @@ impl Broker {
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
         let standing = &mut presence.access.standing;
         standing.former_rooms.remove(room);
-        standing.rooms.insert(room.to_owned());
+        let has_entered = standing.rooms.insert(room.to_owned());
         let attributes = standing.subject.attributes().clone();
         let member = RoomMember { id: presence.node, name: presence.name.to_string(), attributes, metadata };
         let json = encode(&member);
         let members = cluster.access.rooms.entry(room.to_owned()).or_default();
         let is_news = members.remove(&conn).is_none_or(|entry| entry.json != json);
         let others = members.keys().copied().collect();
-        members.insert(conn, RoomEntry { metadata: member.metadata.clone(), json });
+        members.insert(conn, RoomEntry { member: member.clone(), json });
+
+        if has_entered {
+            let event = event(&presence.cluster, room, &member, None, members.len());
+            self.outputs.push_back(event);
+        }
         if is_news {
             self.tell_room(now, room, others, RoomUpdate::Joined(vec![member]));
         }
@@ -116,7 +145,7 @@ impl Broker {
     pub(crate) fn describe_in_rooms(&mut self, now: Instant, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
         let entry = |room: &String| {
-            Some((room.clone(), cluster.access.rooms.get(room)?.get(&conn)?.metadata.clone()))
+            Some((room.clone(), cluster.access.rooms.get(room)?.get(&conn)?.member.metadata.clone()))
         };
         let entries: Vec<_> = presence.access.standing.rooms.iter().filter_map(entry).collect();
         for (room, metadata) in entries {
@@ -126,14 +155,14 @@ impl Broker {
 
     /// Takes a member out of a room at its request, and confirms that.
     pub(crate) fn exit_room(&mut self, now: Instant, conn: ConnId, room: &str) {
-        if room.parse::<NodeName>().is_ok() {
-            self.leave_room(now, conn, room);
+        if check_room_name(room).is_ok() {
+            self.leave_room(now, conn, room, Departure::Left);
             self.send_update(now, conn, frame(room, RoomUpdate::Exited));
         }
     }
 
-    fn leave_room(&mut self, now: Instant, conn: ConnId, room: &str) {
-        if self.take_room(now, conn, room) {
+    fn leave_room(&mut self, now: Instant, conn: ConnId, room: &str, departure: Departure) {
+        if self.take_room(now, conn, room, departure) {
             self.rooms_changed(now, conn, true);
         }
     }
@@ -146,21 +175,20 @@ impl Broker {
         let rooms: Vec<String> =
             standing.rooms.iter().filter(|room| !standing.may_enter(rules, room)).cloned().collect();
         for room in &rooms {
-            self.take_room(now, conn, room);
+            self.take_room(now, conn, room, Departure::Denied);
             self.send_update(now, conn, frame(room, RoomUpdate::Refused(forbidden(room))));
         }
         !rooms.is_empty()
     }
 
     /// False if the room did not count for the member.
-    fn take_room(&mut self, now: Instant, conn: ConnId, room: &str) -> bool {
+    fn take_room(&mut self, now: Instant, conn: ConnId, room: &str, departure: Departure) -> bool {
         let Some(presence) = self.presence_mut(conn) else { return false };
         if !presence.access.standing.rooms.remove(room) {
             return presence.access.standing.former_rooms.remove(room);
         }
         let name = presence.cluster.clone();
-        let node = presence.node;
-        self.remove_from_room(now, &name, room, (conn, node));
+        self.remove_from_room(now, &name, room, conn, departure);
         true
     }
 
@@ -169,16 +197,21 @@ impl Broker {
         now: Instant,
         name: &ClusterName,
         room: &str,
-        (conn, node): (ConnId, NodeId),
+        conn: ConnId,
+        departure: Departure,
     ) {
         let Some(cluster) = self.clusters.get_mut(name) else { return };
         let Some(members) = cluster.access.rooms.get_mut(room) else { return };
-        members.remove(&conn);
-        let others: Vec<ConnId> = members.keys().copied().collect();
-        if others.is_empty() {
+        let Some(RoomEntry { member, .. }) = members.remove(&conn) else { return };
+        self.outputs.push_back(event(name, room, &member, Some(departure), members.len()));
+
+        if members.is_empty() {
             cluster.access.rooms.remove(room);
+        } else if departure != Departure::Closed {
+            // Reporting each departure from a closing room would take a message for every pair.
+            let others = members.keys().copied().collect();
+            self.tell_room(now, room, others, RoomUpdate::Left(member.id));
         }
-        self.tell_room(now, room, others, RoomUpdate::Left(node));
     }
 
     fn tell_room(&mut self, now: Instant, room: &str, members: Vec<ConnId>, update: RoomUpdate) {
@@ -198,6 +231,18 @@ impl Broker {
     }
 }
 
+fn event(
+    cluster: &ClusterName,
+    room: &str,
+    member: &RoomMember,
+    departure: Option<Departure>,
+    member_count: usize,
+) -> Output {
+    let owner = member.attributes.owner.clone();
+    let change = RoomChange { room: room.to_owned(), node: member.id, owner, departure, member_count };
+    Output::Event(Event::Room { cluster: cluster.clone(), change })
+}
+
 fn forbidden(room: &str) -> Refusal {
     Refusal::new(Code::AccessDenied)
         .detail(format!("room:{room} is not allowed by the access rules or the node's pass"))
@@ -207,7 +252,7 @@ fn frame(room: &str, update: RoomUpdate) -> Arc<str> {
     encode(&ServerMessage::Room { room: room.to_owned(), update }).into()
 }
 
-/// Puts encoded members into frames. The name of a room has no brackets.
+/// Puts encoded members into frames.
 fn pages<'a>(room: &str, members: impl Iterator<Item = &'a str>) -> Vec<Arc<str>> {
     let mut lists: Vec<String> = Vec::new();
     for member in members {
@@ -216,6 +261,9 @@ fn pages<'a>(room: &str, members: impl Iterator<Item = &'a str>) -> Vec<Arc<str>
             None => lists.push(member.to_owned()),
         }
     }
+
+    // The list comes after the room's name, which may also contain brackets.
     let empty = frame(room, RoomUpdate::Joined(Vec::new()));
-    lists.iter().map(|list| empty.replace("[]", &format!("[{list}]")).into()).collect()
+    let (head, tail) = empty.rsplit_once("[]").unwrap_or_default();
+    lists.iter().map(|list| format!("{head}[{list}]{tail}").into()).collect()
 }

@@ -6,6 +6,7 @@ mod backlog;
 mod class_counts;
 mod cluster;
 mod directory;
+mod groups;
 mod leases;
 mod names;
 mod paths;
@@ -26,7 +27,9 @@ use meetpoint_proto::{Capability, ClusterName, LeaseName, NodeId, NodeName, Pres
 
 use crate::api::{AdmissionProof, ConnId, Site};
 
-pub(crate) use access::{AbsentNode, Attestation, GRACE, RoomEntry, Standing, Watch};
+pub(crate) use access::{
+    AbsentNode, Attestation, ClusterAccess, GRACE, PeerExpiry, RoomEntry, Standing, Watch,
+};
 pub(crate) use announced::{AnnouncedPresence, LatestAnnouncement};
 pub(crate) use class_counts::ClassCounts;
 pub(crate) use cluster::Cluster;
@@ -157,6 +160,8 @@ pub(crate) enum Timer {
     Grace(Box<(ClusterName, NodeId)>),
     /// The nodes of an earlier broker have had their time to come back.
     Recovery(ClusterName),
+    /// A member's permits for peers that this broker has never seen need a review.
+    UnknownPeers(ConnId),
     /// The next listings follow new rules.
     Listings(ClusterName),
     /// The next members are told of a removal.

@@ -130,8 +130,8 @@ codes! {
         "too many attempts were made from this address; try again after the retry delay";
     /// The server or the cluster has reached a capacity limit.
     ServerFull = "server_full",
-        "the server has reached a limit, such as its `max-nodes` setting or the cluster's `max_nodes`; the \
-         node will retry automatically";
+        "the server has reached a limit, such as its `max-nodes` setting or the cluster's `max_nodes`, or \
+         is waiting for the keys of a pass issuer; the node will retry automatically";
     /// Too many nodes are connected from this address.
     SourceFull = "source_full",
         "too many nodes are connected from this address; disconnect some of them, or ask the operator to \
@@ -309,6 +309,12 @@ codes! {
         "the room is full (limit 1,000 members); wait for a member to leave, or use another room";
     /// The node has reached the limit on the number of rooms that it can be in.
     TooManyRooms = "too_many_rooms", "the node has reached its limit of 32 rooms; leave a room first";
+    /// A moderator removed the node from the room. The error detail is the moderator's reason.
+    RemovedFromRoom = "removed_from_room",
+        "this node was removed from the room; to enter again, use a pass (JWT) that was issued afterward";
+    /// A moderator closed the room. The error detail is the moderator's reason.
+    RoomClosed = "room_closed",
+        "the room was closed; to enter again, use a pass (JWT) that was issued afterward";
 }
 
 impl Code {

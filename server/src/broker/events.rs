@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
-use meetpoint_broker::Event;
+use meetpoint_broker::{Event, RoomChange};
 use meetpoint_proto::rules::Found;
 use meetpoint_proto::wire::TicketOutcome;
 use meetpoint_proto::{ClusterName, Code, NodeId, PresenceId};
@@ -40,9 +40,11 @@ impl BrokerTask {
             Event::Joined { presence, cluster, node, name } => {
                 info!(%cluster, %node, %name, session = %presence, "node joined");
                 self.meetings.joined();
-                let announce = events::Event::NodeAnnounce { node, name, session: presence };
+                let owner = self.broker.owner_of(&cluster, &node);
+                let announce = events::Event::NodeAnnounce { node, owner, name, session: presence };
                 self.publish(&cluster, Sender::Node(node), &announce);
             }
+            Event::Room { cluster, change } => self.room_changed(&cluster, change),
             Event::ClockSet { from_ms, to_ms } => {
                 let by_s = i128::from(to_ms) / 1000 - i128::from(from_ms) / 1000;
                 warn!(
@@ -51,47 +53,44 @@ impl BrokerTask {
                      (existing join tokens may have expired)"
                 );
             }
-            Event::Left { presence, cluster, node, graceful } => {
+            Event::Left { presence, cluster, node, owner, graceful } => {
                 self.end_at_relays(&cluster, node, presence);
                 info!(%cluster, %node, graceful, "node left");
                 self.service.note_seen(now, &cluster, node);
-                self.publish(&cluster, Sender::Node(node), &events::Event::NodeLeave { node, graceful });
+                let leave = events::Event::NodeLeave { node, owner, graceful };
+                self.publish(&cluster, Sender::Node(node), &leave);
             }
-            Event::Rejected { source, code, member: None } => {
+            Event::Rejected { source, code, member: None, .. } => {
                 self.rejected(source, code);
                 // Refusals by the registry are counted when its answer arrives.
                 if matches!(code, Code::BadSignature | Code::RateLimited) {
                     self.limiters.count_failure(source.ip());
                 }
             }
-            Event::Rejected { code, member: Some((cluster, node)), .. } => {
+            Event::Rejected { code, member: Some((cluster, node)), owner, .. } => {
                 info!(%cluster, %node, %code, "node rejected");
                 self.meetings.rejected(code);
-                self.judged_unfit(&cluster, node, "rejected", code);
+                self.judged_unfit(&cluster, node, owner, "rejected", code);
             }
             Event::OnProbation { cluster, node, code, row } => {
                 info!(%cluster, %node, %code, row, "node placed on probation");
-                self.judged_unfit(&cluster, node, "on_probation", code);
+                let owner = self.broker.owner_of(&cluster, &node);
+                self.judged_unfit(&cluster, node, owner, "on_probation", code);
             }
             Event::Classified { cluster, node, class, evidence, observed, relayed, row } => {
                 let seen_as = observed.map(tracing::field::display);
                 info!(%cluster, %node, %class, %evidence, seen_as, relayed, row, "classified node's network");
                 self.service.note_class(&cluster, node, (class, evidence, observed));
+                let owner = self.broker.owner_of(&cluster, &node);
                 let judged =
-                    events::Event::node_class(node, Found { class, evidence, relayed }, observed, row);
+                    events::Event::node_class(node, owner, Found { class, evidence, relayed }, observed, row);
                 self.publish(&cluster, Sender::Server, &judged);
             }
             Event::Introduced { cluster, ticket, from, to, presences: [a, b] } => {
                 self.notify_relays(&cluster, StunRequest::Introduced { a, b, lifetime: PAIR_LIFETIME });
                 info!(%cluster, %ticket, %from, %to, "peers introduced");
                 self.meetings.introduced();
-                let status = events::Event::NodeStatus {
-                    node: from,
-                    status: "introduced",
-                    peer: Some(to),
-                    reason: None,
-                };
-                self.publish(&cluster, Sender::Node(from), &status);
+                self.publish_introduction(&cluster, from, to);
             }
             Event::Path { cluster, path } => {
                 let change = events::Event::PathChange {
@@ -113,6 +112,17 @@ impl BrokerTask {
         }
     }
 
+    fn room_changed(&self, cluster: &ClusterName, change: RoomChange) {
+        self.meetings.rooms.record(&change);
+
+        let RoomChange { room, node, owner, departure, .. } = change;
+        let event = match departure {
+            None => events::Event::RoomJoin { room, node, owner },
+            Some(departure) => events::Event::RoomLeave { room, node, owner, cause: departure.as_str() },
+        };
+        self.publish(cluster, Sender::Server, &event);
+    }
+
     fn end_at_relays(&mut self, cluster: &ClusterName, node: NodeId, presence: PresenceId) {
         if self.broker.is_removed(cluster, &node) {
             self.notify_relays(cluster, StunRequest::removed(presence));
@@ -120,8 +130,23 @@ impl BrokerTask {
         self.notify_relays(cluster, StunRequest::Ended { presence });
     }
 
-    fn judged_unfit(&self, cluster: &ClusterName, node: NodeId, status: &'static str, code: Code) {
-        let status = events::Event::NodeStatus { node, status, peer: None, reason: Some(code.as_str()) };
+    fn publish_introduction(&self, cluster: &ClusterName, node: NodeId, peer: NodeId) {
+        let owner = self.broker.owner_of(cluster, &node);
+        let status =
+            events::Event::NodeStatus { node, owner, status: "introduced", peer: Some(peer), reason: None };
+        self.publish(cluster, Sender::Node(node), &status);
+    }
+
+    fn judged_unfit(
+        &self,
+        cluster: &ClusterName,
+        node: NodeId,
+        owner: Option<String>,
+        status: &'static str,
+        code: Code,
+    ) {
+        let status =
+            events::Event::NodeStatus { node, owner, status, peer: None, reason: Some(code.as_str()) };
         self.publish(cluster, Sender::Server, &status);
     }
 

@@ -20,7 +20,7 @@ use utoipa_axum::router::OpenApiRouter;
 use super::App;
 use super::middleware::boxed_handler::routes;
 use super::web::docs;
-use access::{issuers, lockouts, rules};
+use access::{issuers, lockouts, passes, rooms, rules};
 use join_tokens::{invitations, logins, tokens};
 
 /// The contract's routes. `middleware::scopes` says which tokens may use each. No token is needed for `health`, `status`
@@ -85,10 +85,14 @@ fn access_routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
         .routes(routes!(issuers::list))
         .routes(routes!(issuers::put, issuers::remove))
+        .routes(routes!(passes::check))
         .routes(routes!(rules::explain))
         .routes(routes!(nodes::set_attributes))
         .routes(routes!(lockouts::list))
         .routes(routes!(lockouts::put, lockouts::remove))
+        .routes(routes!(rooms::list))
+        .routes(routes!(rooms::get, rooms::close))
+        .routes(routes!(rooms::remove_member))
 }
 
 /// The part of [`routes`] about the relay.

@@ -143,6 +143,8 @@ actions! {
     RulesRemove = "rules.remove";
     UserLock = "user.lock";
     UserUnlock = "user.unlock";
+    RoomRemove = "room.remove";
+    RoomClose = "room.close";
     SessionEnd = "node_session.end";
     ClusterAdd = "cluster.add";
     ClusterChange = "cluster.change";

@@ -83,6 +83,7 @@ impl Publisher {
                 list.extend(row.as_ref().and_then(|row| user(row, realm)));
             }),
             Rows::RelayRestrictions(restrictions) => self.cache.set_relay_restrictions(restrictions),
+            Rows::RestrictedUsers(update) => self.cache.update_relay_restrictions(update),
             Rows::RelaySecrets(rows) => self.relay_secrets(rows).await,
             Rows::Revocations(rows) => self.revocations(&rows).await,
             Rows::SessionEnd(cluster, node) => {
@@ -109,6 +110,10 @@ impl Publisher {
             }
             Rows::PassEnd(id, node) => {
                 self.access_changed(id, |cluster| Input::EndPass { cluster, node }).await;
+            }
+            Rows::RoomBans(rows) => {
+                let input = |(id, key, ban)| Some(Input::RoomBan { cluster: self.cluster(id)?, key, ban });
+                self.tell_broker(rows.into_iter().filter_map(input).collect()).await;
             }
             Rows::ScopedTokens(rows) => self.cache.scoped_tokens.set(rows),
             Rows::Leases(rows) => {
@@ -304,9 +309,13 @@ impl Publisher {
                 info!(%cluster, %node, %name, status, "node approval status changed");
                 self.events.publish(&cluster, Sender::Server, &Event::NodeApproval { node, name, status });
             }
-            NodeChange::Renamed { name, former } => {
+            NodeChange::Renamed { name, former, owner } => {
                 info!(%cluster, %node, %name, %former, "node renamed");
-                self.events.publish(&cluster, Sender::Server, &Event::NodeRename { node, name, former });
+                self.events.publish(
+                    &cluster,
+                    Sender::Server,
+                    &Event::NodeRename { node, owner, name, former },
+                );
                 self.tell_broker(vec![Input::Renamed { cluster, node }]).await;
                 self.cache.node_changed.notify_one();
             }

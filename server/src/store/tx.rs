@@ -10,10 +10,12 @@
 //! the operation that made them, so commits replicated from another server are published in the
 //! same way as local ones.
 
-use std::collections::BTreeSet;
+mod row_limits;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
-use meetpoint_broker::LeaseHolder;
+use meetpoint_broker::{LeaseHolder, RoomBanKey};
 use meetpoint_proto::access::Attributes;
 use meetpoint_proto::{LeaseName, NodeId, NodeName};
 use meetpoint_turn::Restrictions;
@@ -23,11 +25,14 @@ use super::clusters::{ClusterId, ClusterRow};
 use super::foreign::ForeignRow;
 use super::issuers::{self, IssuerRow};
 use super::relay::{SecretRow, UserRow};
+use super::relay_limits::RestrictionUpdate;
+use super::room_bans::{self, BanRow};
 use super::scoped_tokens::{self, ScopedTokenRow};
 use super::seeds::SeedRow;
 use super::{
     StoreError, attestations, clusters, foreign, leases, relay, relay_limits, revocations, rules, seeds,
 };
+pub(crate) use row_limits::LimitedRows;
 
 /// The maximum number of revocations that are read at once: as many as the broker keeps.
 const MAX_REVOCATIONS: u32 = 10_000;
@@ -36,6 +41,8 @@ const MAX_REVOCATIONS: u32 = 10_000;
 pub(crate) struct Tx {
     conn: SqliteConnection,
     changes: BTreeSet<Change>,
+    /// Upper bounds on row counts, which are kept across transactions.
+    row_bounds: BTreeMap<LimitedRows, i64>,
 }
 
 /// Rows that have changed.
@@ -53,6 +60,8 @@ pub(crate) enum Change {
     RelaySecrets,
     /// The relay's revoked credentials and exhausted quotas.
     RelayRestrictions,
+    /// The revocations and exhausted quotas of these relay users.
+    RestrictedUsers(Vec<String>),
     /// All revocations that end after this time, in seconds since 1970.
     Revocations(i64),
     /// The revocation of one node.
@@ -77,6 +86,10 @@ pub(crate) enum Change {
     Attributes(ClusterId, NodeId),
     /// An owner is locked out.
     LockOut(ClusterId, String),
+    /// All room bans.
+    RoomBans,
+    /// One room ban.
+    RoomBan(ClusterId, RoomBanKey),
     /// The issuer of a node's pass is removed.
     PassEnd(ClusterId, NodeId),
 }
@@ -85,7 +98,7 @@ pub(crate) enum Change {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum NodeChange {
     /// The operator has given the node another name.
-    Renamed { name: NodeName, former: NodeName },
+    Renamed { name: NodeName, former: NodeName, owner: Option<String> },
     /// The node has begun to wait for approval, or the operator has decided.
     Approval { name: NodeName, status: &'static str },
 }
@@ -104,6 +117,8 @@ pub(crate) enum Rows {
     RelaySecrets(Vec<SecretRow>),
     /// All revoked credentials and exhausted quotas of the relay.
     RelayRestrictions(Restrictions),
+    /// See [`Change::RestrictedUsers`].
+    RestrictedUsers(RestrictionUpdate),
     /// Until when the certificates of removed nodes may hold, in seconds since 1970; `None`: the node may come back.
     Revocations(Vec<(ClusterId, NodeId, Option<i64>)>),
     /// The session that this node could come back to has ended.
@@ -124,13 +139,15 @@ pub(crate) enum Rows {
     Attributes(ClusterId, NodeId, Attributes),
     /// See [`Change::LockOut`].
     LockOut(ClusterId, String),
+    /// Room bans that were stored or deleted.
+    RoomBans(Vec<BanRow>),
     /// See [`Change::PassEnd`].
     PassEnd(ClusterId, NodeId),
 }
 
 impl Tx {
     pub(super) fn new(conn: SqliteConnection) -> Self {
-        Self { conn, changes: BTreeSet::new() }
+        Self { conn, changes: BTreeSet::new(), row_bounds: BTreeMap::new() }
     }
 
     pub(super) fn into_inner(self) -> SqliteConnection {
@@ -188,6 +205,7 @@ async fn read(conn: &mut SqliteConnection, change: Change) -> Result<Rows, Store
             Rows::RelayUser(name, row)
         }
         Change::RelayRestrictions => Rows::RelayRestrictions(relay_limits::restrictions(conn).await?),
+        Change::RestrictedUsers(users) => Rows::RestrictedUsers(RestrictionUpdate::read(conn, &users).await?),
         Change::RelaySecrets => Rows::RelaySecrets(relay::secrets(conn).await?),
         Change::Revocations(now_s) => {
             let in_force = revocations::in_force(conn, now_s, MAX_REVOCATIONS).await?;
@@ -209,6 +227,8 @@ async fn read(conn: &mut SqliteConnection, change: Change) -> Result<Rows, Store
             attestations::find(conn, cluster, node.as_bytes()).await?.attributes,
         ),
         Change::LockOut(cluster, owner) => Rows::LockOut(cluster, owner),
+        Change::RoomBans => Rows::RoomBans(room_bans::all(conn).await?),
+        Change::RoomBan(cluster, key) => Rows::RoomBans(vec![room_bans::find(conn, cluster, key).await?]),
         Change::PassEnd(cluster, node) => Rows::PassEnd(cluster, node),
         Change::ScopedTokens => Rows::ScopedTokens(scoped_tokens::all(conn).await?),
         Change::Leases => {

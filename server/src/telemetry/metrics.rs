@@ -12,6 +12,7 @@ pub(crate) mod instruments;
 mod machines;
 mod nat;
 pub(crate) mod process;
+mod rooms;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};

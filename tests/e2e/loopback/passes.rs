@@ -1,5 +1,9 @@
 //! Passes, access rules and rooms, with the SDK against the real server.
 
+pub(super) mod moderation;
+
+pub(super) mod expiry;
+
 use std::convert::Infallible;
 use std::future::ready;
 use std::time::Duration;

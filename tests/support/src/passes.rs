@@ -26,10 +26,10 @@ pub fn issuer() -> String {
 
 /// Signs a pass for the default cluster.
 pub fn sign(node: NodeId, owner: &str, lifetime: Duration) -> String {
-    let end = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970") + lifetime;
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970");
     let claims = json!({
-        "iss": "backend", "aud": "meetpoint:default", "sub": owner,
-        "exp": end.as_secs(), "node": node.to_string(), "rooms": [ROOM],
+        "iss": "backend", "aud": "meetpoint:default", "sub": owner, "iat": now.as_secs(),
+        "exp": (now + lifetime).as_secs(), "node": node.to_string(), "rooms": [ROOM],
     });
     let parts = [json!({"alg": "EdDSA", "typ": "JWT"}), claims];
     let message = parts.map(|part| BASE64URL_NOPAD.encode(part.to_string().as_bytes())).join(".");

@@ -8,7 +8,7 @@ use meetpoint_proto::{
     ClusterName, Code, Evidence, NatBehavior, NetworkClass, NodeId, NodeName, PresenceId, TicketId,
 };
 
-use super::PathView;
+use super::{PathView, RoomChange};
 
 /// An event of the broker.
 #[derive(Debug, Clone, PartialEq)]
@@ -23,6 +23,13 @@ pub enum Event {
         node: NodeId,
         /// The node's name.
         name: NodeName,
+    },
+    /// A node entered or left a room.
+    Room {
+        /// The room's cluster.
+        cluster: ClusterName,
+        /// The change.
+        change: RoomChange,
     },
     /// The wall clock was set, or the machine has slept. All members get new certificates, some by joining anew.
     ClockSet {
@@ -39,6 +46,8 @@ pub enum Event {
         cluster: ClusterName,
         /// The node.
         node: NodeId,
+        /// The node's owner.
+        owner: Option<String>,
         /// Whether the node sent `leave`.
         graceful: bool,
     },
@@ -50,6 +59,8 @@ pub enum Event {
         code: Code,
         /// The cluster and the node, if it was a member.
         member: Option<(ClusterName, NodeId)>,
+        /// The member's owner.
+        owner: Option<String>,
     },
     /// A member no longer passes the rules, and has [`meetpoint_proto::rules::PROBATION_MS`] to pass them again.
     OnProbation {

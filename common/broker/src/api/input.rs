@@ -22,7 +22,7 @@ use meetpoint_proto::{
 
 #[cfg(doc)]
 use super::Output;
-use super::{HolderReport, LeaseChange, LeaseChanged, LeaseHolder, Seeds};
+use super::{HolderReport, LeaseChange, LeaseChanged, LeaseHolder, RoomBan, RoomBanKey, Seeds};
 
 /// One control connection, numbered by the shell. A number is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -346,6 +346,36 @@ pub enum Input {
         cluster: ClusterName,
         /// The owner.
         owner: String,
+    },
+    /// A room ban was stored or deleted. Storing a ban also removes its targets from the room.
+    RoomBan {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The room and the affected nodes.
+        key: RoomBanKey,
+        /// The ban, or `None` if it was deleted.
+        ban: Option<RoomBan>,
+    },
+    /// The response to [`Output::FindPasses`].
+    PassesFound {
+        /// The member's connection.
+        conn: ConnId,
+        /// Each requested peer, and the Unix time in seconds at which its access expires, if it does.
+        expiries: Vec<(NodeId, Option<u64>)>,
+    },
+    /// Precedes [`Input::Refused`] if the name in a node's pass is taken.
+    NameFromPass {
+        /// The joining node's connection.
+        conn: ConnId,
+        /// The name, which replaces the one that the node requested.
+        name: NodeName,
+    },
+    /// A member's owner has exhausted the daily relay quota, or may use the relay again.
+    RelayQuota {
+        /// The member's session.
+        presence: PresenceId,
+        /// Whether the quota is exhausted.
+        exhausted: bool,
     },
     /// A node's pass no longer counts: the node loses its presence and its permits.
     EndPass {

@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::access::{Action, Allowed, Attributes, Matches, PassTerms, Permit, Rules, Subject};
 use meetpoint_proto::id::InstanceId;
 use meetpoint_proto::rate::FixedWindow;
+use meetpoint_proto::wire::RoomMember;
 use meetpoint_proto::{NodeId, PresenceId, Timers};
 
 use super::directory::DirectoryVersion;
-use crate::api::ConnId;
+use super::groups::Groups;
+use crate::api::{ConnId, RoomBan, RoomBanKey};
 
 /// How long a peer keeps its permits and rooms without a control connection.
 pub(crate) const GRACE: Duration = Duration::from_secs(60);
@@ -37,6 +39,11 @@ pub(crate) struct Standing {
 impl Standing {
     pub(crate) fn owner(&self) -> Option<&str> {
         self.subject.attributes().owner.as_deref()
+    }
+
+    /// The node's tags that a `same-tag` selector covers.
+    pub(crate) fn shareable_tags(&self) -> impl Iterator<Item = &String> {
+        self.matches.shareable_tags()
     }
 
     /// Has to follow each change of the rules, the subject or the pass.
@@ -73,6 +80,17 @@ pub(crate) struct Watch {
     /// The hash of the last permit sent. The permit itself may have many kilobytes.
     pub(crate) sent: Option<u64>,
     pub(crate) introduced_at: Option<Instant>,
+    pub(crate) expiry: PeerExpiry,
+}
+
+/// When the permit for a peer expires if the peer does not join this broker.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) enum PeerExpiry {
+    /// The peer has not been looked up in the registry.
+    #[default]
+    Unknown,
+    At(Instant),
+    Never,
 }
 
 /// The access state of a member.
@@ -86,6 +104,7 @@ pub(crate) struct MemberAccess {
     pub(crate) told: Option<DirectoryVersion>,
     /// The node was resumed, or has paths from an earlier presence.
     pub(crate) is_returning: bool,
+    pub(crate) is_over_relay_quota: bool,
     pub(crate) passes: FixedWindow,
     pub(crate) entries: FixedWindow,
 }
@@ -98,6 +117,7 @@ impl Default for MemberAccess {
             listed: BTreeSet::new(),
             told: None,
             is_returning: false,
+            is_over_relay_quota: false,
             passes: FixedWindow::new(PASSES_PER_WINDOW, RATE_WINDOW),
             entries: FixedWindow::new(ENTRIES_PER_WINDOW, RATE_WINDOW),
         }
@@ -127,9 +147,14 @@ pub(crate) struct ClusterAccess {
     pub(crate) absent: BTreeMap<NodeId, AbsentNode>,
     /// Orders the absent nodes by age.
     pub(crate) absent_since: Timers<NodeId>,
-    owners: BTreeMap<String, BTreeSet<ConnId>>,
+    owners: Groups,
+    pub(crate) tags: Groups,
     /// The members of each room, with their encoded descriptions.
     pub(crate) rooms: BTreeMap<String, BTreeMap<ConnId, RoomEntry>>,
+    /// A copy of the room bans in the registry, which limits their number.
+    pub(crate) room_bans: BTreeMap<RoomBanKey, RoomBan>,
+    /// Members that rejoined during their grace period, and may still have former rooms.
+    pub(crate) rejoined: BTreeSet<NodeId>,
     /// Members whose directory still follows earlier rules.
     pub(crate) outdated: Vec<ConnId>,
 }
@@ -137,7 +162,7 @@ pub(crate) struct ClusterAccess {
 /// A member's entry in a room.
 #[derive(Debug)]
 pub(crate) struct RoomEntry {
-    pub(crate) metadata: BTreeMap<String, String>,
+    pub(crate) member: RoomMember,
     /// The encoded member, which every newcomer gets.
     pub(crate) json: String,
 }
@@ -180,24 +205,21 @@ impl ClusterAccess {
 
     /// The present members of an owner.
     pub(crate) fn owned_by(&self, owner: Option<&str>) -> &BTreeSet<ConnId> {
-        static NOBODY: BTreeSet<ConnId> = BTreeSet::new();
-        owner.and_then(|owner| self.owners.get(owner)).unwrap_or(&NOBODY)
+        // An owner is never empty.
+        self.owners.members(owner.unwrap_or_default())
     }
 
-    pub(crate) fn add_owned(&mut self, node: &Standing, conn: ConnId) {
-        if let Some(owner) = node.owner() {
-            self.owners.entry(owner.to_owned()).or_default().insert(conn);
-        }
+    /// Adds a member to the groups of its owner and its tags.
+    pub(crate) fn add_to_groups(&mut self, node: &Standing, conn: ConnId) {
+        let Attributes { owner, tags } = node.subject.attributes();
+        self.owners.add(owner.as_slice(), conn);
+        self.tags.add(tags, conn);
     }
 
-    pub(crate) fn remove_owned(&mut self, node: &Standing, conn: ConnId) {
-        if let Some(owner) = node.owner()
-            && let Some(owned) = self.owners.get_mut(owner)
-            && owned.remove(&conn)
-            && owned.is_empty()
-        {
-            self.owners.remove(owner);
-        }
+    pub(crate) fn remove_from_groups(&mut self, node: &Standing, conn: ConnId) {
+        let Attributes { owner, tags } = node.subject.attributes();
+        self.owners.remove(owner.as_slice(), conn);
+        self.tags.remove(tags, conn);
     }
 
     pub(crate) fn take_absent(&mut self, node: NodeId) -> Option<AbsentNode> {

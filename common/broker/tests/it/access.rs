@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use meetpoint_broker::{ConnId, Event, Input, LeaseHolder, Limits, Output};
+use meetpoint_broker::{BanTarget, ConnId, Event, Input, LeaseHolder, Limits, Output};
+use meetpoint_proto::access::Attributes;
 use meetpoint_proto::wire::{
     ClientMessage, Hello, LeaseOperation, LeaseRequest, LeaseState, Pass, ServerMessage, encode,
 };
 use meetpoint_proto::{Code, EffectiveNetwork};
 
-use crate::rig::users::{cluster, enter, id, owner, rule, rules, terms};
+use crate::rig::users::{ban, cluster, enter, id, owner, rule, rules, terms};
 use crate::rig::{Rig, config, connect, hello, key, token};
 
 fn with_rule(from: &str, to: &str) -> Rig {
@@ -83,6 +84,48 @@ fn listings_have_own_nodes_beyond_the_directory_and_follow_the_rules() {
     assert_eq!(rig.sent(ann).last(), Some(&ServerMessage::PeerLeft { id: id(2), silent: true }));
 }
 
+fn employee(of: &str) -> Attributes {
+    Attributes { owner: None, tags: vec![format!("org:{of}"), "staff".into()] }
+}
+
+fn organizations_without_a_directory() -> Rig {
+    let limits = Limits { announced_peers: 0, ..Limits::default() };
+    let mut rig = Rig::with(limits, config(EffectiveNetwork::Private));
+    rig.feed(rules(vec![rule("*", "same-tag:org:", "connect")]));
+    rig
+}
+
+#[test]
+fn listings_and_permits_follow_a_shared_tag() {
+    let mut rig = organizations_without_a_directory();
+    let ann = rig.attested(1, employee("acme"), None);
+    let bob = rig.attested(2, employee("acme"), None);
+    let eve = rig.attested(3, employee("other"), None);
+    assert!(heard(&rig, ann).contains("node-2") && heard(&rig, bob).contains("node-1"));
+    assert!(!heard(&rig, ann).contains("node-3") && !heard(&rig, eve).contains("node-2"));
+
+    rig.say(ann, connect("node-2", false));
+    rig.log.clear();
+    rig.feed(Input::Attributes { cluster: cluster(), node: id(2), attributes: employee("other") });
+
+    assert_eq!(permits(&rig, ann, 2), [false]);
+    assert!(rig.sent(ann).any(|message| *message == ServerMessage::PeerLeft { id: id(2), silent: true }));
+    assert!(heard(&rig, eve).contains("node-2") && heard(&rig, bob).contains("node-3"));
+}
+
+#[test]
+fn a_large_organization_is_reachable_but_not_listed() {
+    let mut rig = organizations_without_a_directory();
+    let nodes: Vec<ConnId> = (1..=101).map(|n| rig.attested(n, employee("acme"), None)).collect();
+    assert!(heard(&rig, nodes[0]).contains("node-100") && !heard(&rig, nodes[0]).contains("node-101"));
+
+    rig.say(nodes[0], connect("node-101", false));
+    assert_eq!(rig.introductions(nodes[0]).len(), 1);
+
+    rig.exit(nodes[1]);
+    assert!(matches!(rig.sent(nodes[2]).last(), Some(ServerMessage::PeerLeft { .. })));
+}
+
 #[test]
 fn a_lost_right_ends_permits_tickets_and_the_relayed_pair() {
     let conn = ConnId(1);
@@ -93,6 +136,8 @@ fn a_lost_right_ends_permits_tickets_and_the_relayed_pair() {
         Input::Attested { conn, attributes: owner("ann"), pass: None },
         Input::LockOut { cluster: cluster(), owner: "bob".into() },
         Input::EndPass { cluster: cluster(), node: id(2) },
+        ban(BanTarget::Node(id(2))),
+        ban(BanTarget::Everyone),
     ] {
         let (mut rig, ann, bob) = introduced(with_rule("owner:ann", "same-room"));
         // This report on an earlier path has crossed the introduction.
@@ -212,4 +257,46 @@ fn a_leaderless_server_keeps_the_permits_of_peers_elsewhere() {
     rig.live(Duration::from_secs(2));
     assert_eq!(permits(&rig, ann, 2), [false], "the pass has ended");
     assert!(permits(&rig, ann, 3).is_empty());
+}
+
+#[test]
+fn a_room_ban_applies_during_the_grace_period() {
+    for target in [BanTarget::Node(id(2)), BanTarget::Everyone] {
+        for has_rejoined in [false, true] {
+            let (mut rig, ann, bob) = introduced(with_rule("*", "same-room"));
+            rig.exit(bob);
+            let rejoined = has_rejoined.then(|| rig.user(2, "bob"));
+            assert!(!permits(&rig, ann, 2).contains(&false));
+
+            rig.feed(ban(target.clone()));
+            assert_eq!(permits(&rig, ann, 2), [false]);
+
+            let bob = rejoined.unwrap_or_else(|| rig.user(2, "bob"));
+            rig.say(bob, enter("game"));
+            assert!(rig.broker.rooms_of(&cluster(), &id(2)).is_empty());
+        }
+    }
+}
+
+#[test]
+fn a_new_broker_enforces_the_passes_of_peers_that_stay_offline() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    let conn = rig.attested(1, owner("ann"), terms(1_000));
+    rig.say(conn, ClientMessage::WatchPermits { peers: (2..6).map(id).collect() });
+    rig.live(Duration::from_secs(5));
+    assert!(
+        rig.log.iter().any(|output| matches!(output, Output::FindPasses { peers, .. } if peers.len() == 4))
+    );
+
+    // Node 3 returns with a new pass, and node 5 has joined with a token.
+    let soon = Some(1_800_000_020);
+    let expiries = vec![(id(2), soon), (id(3), soon), (id(4), Some(u64::MAX)), (id(5), None)];
+    rig.feed(Input::PassesFound { conn, expiries });
+    rig.attested(3, owner("bob"), terms(1_000));
+
+    for (seconds, expected) in [(14, vec![]), (2, vec![2]), (38, vec![2]), (2, vec![2, 4])] {
+        rig.live(Duration::from_secs(seconds));
+        let denied: Vec<u16> = (2..6).filter(|n| permits(&rig, conn, *n).contains(&false)).collect();
+        assert_eq!(denied, expected);
+    }
 }

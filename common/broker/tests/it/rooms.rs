@@ -1,13 +1,14 @@
-//! Rooms: their order and their limits.
+//! Rooms: their order, limits and bans.
 
 use std::time::Duration;
 
-use meetpoint_broker::ConnId;
+use meetpoint_broker::{BanTarget, ConnId};
 use meetpoint_proto::EffectiveNetwork;
+use meetpoint_proto::access::PassTerms;
 use meetpoint_proto::wire::{ClientMessage, MAX_ROOMS_PER_NODE, RoomUpdate, ServerMessage};
 
 use crate::rig::Rig;
-use crate::rig::users::{cluster, enter, id};
+use crate::rig::users::{ban, cluster, enter, id, owner, rule, rules};
 
 fn updates(rig: &Rig, conn: ConnId) -> Vec<&str> {
     let mut words = Vec::new();
@@ -46,7 +47,7 @@ fn a_refusal_names_its_cause() {
         rig.say(ann, enter(&format!("game-{n}")));
     }
     rig.say(ann, enter("office"));
-    rig.say(ann, enter("game[]"));
+    rig.say(ann, enter("game\n"));
     assert_eq!(updates(&rig, ann)[MAX_ROOMS_PER_NODE..], ["too_many_rooms", "access_denied", "bad_name"]);
 }
 
@@ -56,11 +57,51 @@ fn a_crowd_arrives_paced_and_in_pages() {
     let conns: Vec<ConnId> = (0..140).map(|n| rig.user(n, "user")).collect();
     for &conn in &conns {
         let metadata = [("note".to_owned(), "x".repeat(500))].into();
-        rig.say(conn, ClientMessage::EnterRoom { room: "game".into(), metadata });
+        rig.say(conn, ClientMessage::EnterRoom { room: "game []".into(), metadata });
     }
     assert_eq!(updates(&rig, conns[0]).len(), 128);
     rig.pass(Duration::from_millis(100));
     for conn in [conns[0], conns[139]] {
         assert_eq!(updates(&rig, conn).len(), 140);
     }
+}
+
+#[test]
+fn a_ban_overrides_a_rule_unless_the_pass_is_newer() {
+    let pass =
+        |issued_unix_s| Some(PassTerms { rooms: Vec::new(), until_unix_s: 1_800_001_000, issued_unix_s });
+
+    for (pass, elapsed_s, expected) in [
+        (pass(Some(1_800_000_000)), 100, "room_closed"),
+        (pass(Some(1_800_000_001)), 1, "entered"),
+        (pass(None), 9, "room_closed"),
+        (pass(None), 10, "entered"),
+        (None, 59, "room_closed"),
+        (None, 60, "entered"),
+    ] {
+        let mut rig = Rig::new(EffectiveNetwork::Private);
+        rig.feed(rules(vec![rule("owner:ann", "", "room:*")]));
+        rig.feed(ban(BanTarget::Everyone));
+        rig.pass(Duration::from_secs(elapsed_s));
+
+        for (n, user, expected) in [(1, "ann", expected), (2, "stranger", "access_denied")] {
+            let conn = rig.attested(n, owner(user), pass.clone());
+            rig.say(conn, enter("game"));
+            assert_eq!(updates(&rig, conn), [expected], "{pass:?} after {elapsed_s} s");
+        }
+    }
+}
+
+#[test]
+fn other_nodes_of_a_removed_user_may_stay_but_not_enter() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    let [inside, outside] = [1, 2].map(|n| rig.user(n, "eve"));
+    rig.say(inside, enter("game"));
+    rig.feed(ban(BanTarget::Owner("eve".into())));
+
+    rig.say(inside, enter("game"));
+    rig.say(outside, enter("game"));
+    rig.say(outside, enter("game-2"));
+    assert_eq!(updates(&rig, inside), ["entered", "entered"]);
+    assert_eq!(updates(&rig, outside), ["access_denied", "entered"]);
 }

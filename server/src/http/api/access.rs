@@ -2,4 +2,6 @@
 
 pub(crate) mod issuers;
 pub(crate) mod lockouts;
+pub(crate) mod passes;
+pub(crate) mod rooms;
 pub(crate) mod rules;

@@ -66,7 +66,7 @@ static CONTRACT: OnceLock<String> = OnceLock::new();
         (
             name = "access",
             description = "Control access for your application's users with pass (JWT) issuers, access \
-                 rules and lockouts."
+                 rules, rooms and lockouts."
         ),
         (
             name = "relay",

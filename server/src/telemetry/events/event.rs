@@ -11,13 +11,15 @@ use meetpoint_proto::{
 };
 use serde::{Serialize, Serializer};
 
-/// An event. Its fields are the envelope's `data`: validated names, ids and keywords, never free text from a client.
+/// An event. Its fields are the envelope's `data`. Room names and owners are free text.
 #[derive(Debug, Clone, Serialize)]
 #[serde(untagged)]
 pub(crate) enum Event {
     /// A node is a member and present.
     NodeAnnounce {
         node: NodeId,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        owner: Option<String>,
         #[serde(serialize_with = "as_text")]
         name: NodeName,
         session: PresenceId,
@@ -25,12 +27,16 @@ pub(crate) enum Event {
     /// A node is gone.
     NodeLeave {
         node: NodeId,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        owner: Option<String>,
         /// Whether the node closed its connection in order.
         graceful: bool,
     },
     /// Any other change of a node's status.
     NodeStatus {
         node: NodeId,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        owner: Option<String>,
         /// A stable keyword.
         status: &'static str,
         /// The other node, if the status concerns two.
@@ -49,6 +55,8 @@ pub(crate) enum Event {
     /// The operator has given a node another name.
     NodeRename {
         node: NodeId,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        owner: Option<String>,
         #[serde(serialize_with = "as_text")]
         name: NodeName,
         #[serde(serialize_with = "as_text")]
@@ -57,6 +65,8 @@ pub(crate) enum Event {
     /// A node was classified.
     NodeClass {
         node: NodeId,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        owner: Option<String>,
         class: NetworkClass,
         evidence: Evidence,
         /// The mapping that was observed.
@@ -85,6 +95,12 @@ pub(crate) enum Event {
         /// Both nodes, the lower id first.
         nodes: [NodeId; 2],
     },
+    /// A node entered a room.
+    RoomJoin { room: String, node: NodeId, owner: Option<String> },
+    /// A node is no longer in a room.
+    RoomLeave { room: String, node: NodeId, owner: Option<String>, cause: &'static str },
+    /// A moderator closed a room.
+    RoomClose { room: String },
     /// A seed was added, verified, lost or removed.
     SeedStatus {
         #[serde(serialize_with = "as_text")]
@@ -122,6 +138,7 @@ impl Event {
     /// The event of a classification, with the reachability that follows from it.
     pub(crate) fn node_class(
         node: NodeId,
+        owner: Option<String>,
         found: Found,
         observed: Option<SocketAddr>,
         rule: &'static str,
@@ -130,6 +147,7 @@ impl Event {
         let reachability = Reachability::of(class, relayed, observed);
         Self::NodeClass {
             node,
+            owner,
             class,
             evidence,
             observed,
@@ -193,6 +211,9 @@ kinds! {
     NodeRename = "node:rename";
     PathChange = "path:change";
     PathEnd = "path:end";
+    RoomJoin = "room:join";
+    RoomLeave = "room:leave";
+    RoomClose = "room:close";
     SeedStatus = "seed:status";
     SeedRelay = "seed:relay";
     ClusterState = "cluster:state";

@@ -25,6 +25,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
 use super::nat;
+use super::rooms::RoomMetrics;
 
 /// Labels and their values.
 pub(super) type Labels<const N: usize> = [(&'static str, &'static str); N];
@@ -121,6 +122,7 @@ pub(crate) struct Meetings {
     introductions: Counter,
     outcomes: Family<Labels<3>, Counter>,
     direct_after: Histogram,
+    pub(crate) rooms: RoomMetrics,
 }
 
 impl Default for Meetings {
@@ -132,6 +134,7 @@ impl Default for Meetings {
             introductions: Counter::default(),
             outcomes: Family::default(),
             direct_after: Histogram::new(buckets),
+            rooms: RoomMetrics::default(),
         };
         drop(meetings.joins.get_or_create(&JOINED));
         for code in Code::ALL {
@@ -199,6 +202,7 @@ impl Meetings {
         registry.register("introduction_outcomes", help, self.outcomes.clone());
         let help = "Time from an introduction to the first verified packet on a direct path";
         registry.register_with_unit("time_to_direct", help, Unit::Seconds, self.direct_after.clone());
+        self.rooms.register(registry);
     }
 }
 

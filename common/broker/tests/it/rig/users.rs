@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
-use meetpoint_broker::{ConnId, Input, Output};
+use meetpoint_broker::{BanTarget, ConnId, Input, Output, RoomBan, RoomBanKey};
 use meetpoint_proto::access::{Allowed, Attributes, Document, PassTerms, Rule, Rules};
 use meetpoint_proto::wire::{ClientMessage, Hello};
 use meetpoint_proto::{ClusterName, NodeId};
@@ -29,7 +29,11 @@ pub(crate) fn owner(name: &str) -> Attributes {
 
 /// A pass for the rooms `game*`, which ends so many seconds after the rig's start.
 pub(crate) fn terms(seconds: u64) -> Option<PassTerms> {
-    Some(PassTerms { rooms: vec!["game*".into()], until_unix_s: 1_800_000_000 + seconds })
+    Some(PassTerms {
+        rooms: vec!["game*".into()],
+        until_unix_s: 1_800_000_000 + seconds,
+        issued_unix_s: None,
+    })
 }
 
 /// An empty `to` stands for the server.
@@ -45,6 +49,13 @@ pub(crate) fn rules(rules: Vec<Rule>) -> Input {
 
 pub(crate) fn enter(room: &str) -> ClientMessage {
     ClientMessage::EnterRoom { room: room.into(), metadata: BTreeMap::new() }
+}
+
+/// A ban from the room `game`, which is created at the rig's start and expires after 10 seconds.
+pub(crate) fn ban(target: BanTarget) -> Input {
+    let key = RoomBanKey { room: "game".into(), target };
+    let ban = RoomBan { cutoff_unix_s: 1_800_000_000, until_unix_s: 1_800_000_010, reason: None };
+    Input::RoomBan { cluster: cluster(), key, ban: Some(ban) }
 }
 
 fn ip(n: u16) -> String {

@@ -41,6 +41,7 @@ const GROUPS: &[Group] = &[
             ("GET", "/leases"),
             ("GET", "/members"),
             ("GET", "/messages"),
+            ("POST", "/passes/check"),
             ("GET", "/paths"),
             ("GET", "/paths/{a}/{b}"),
             ("GET", "/peers"),
@@ -90,7 +91,7 @@ const GROUPS: &[Group] = &[
     Group {
         scopes: &[RelayCredentials],
         reach: Reach::Confined,
-        routes: &[("POST", "/v1/relay/credentials")],
+        routes: &[("POST", "/v1/relay/credentials"), ("PUT DELETE", "/v1/relay/quotas/{user}")],
     },
     Group {
         scopes: &[Read, Invite],
@@ -125,6 +126,8 @@ const GROUPS: &[Group] = &[
             ("GET", "/nodes/{id}"),
             ("GET", "/pending"),
             ("GET", "/revocations"),
+            ("GET", "/rooms"),
+            ("GET", "/rooms/{room}"),
         ],
     },
     Group {
@@ -141,6 +144,8 @@ const GROUPS: &[Group] = &[
             ("POST", "/pending/{id}/approve"),
             ("POST", "/pending/{id}/deny"),
             ("DELETE", "/revocations/{id}"),
+            ("DELETE", "/rooms/{room}"),
+            ("DELETE", "/rooms/{room}/members/{id}"),
         ],
     },
     Group {
@@ -201,7 +206,6 @@ const GROUPS: &[Group] = &[
             ("POST", "/v1/relay/secrets"),
             ("DELETE", "/v1/relay/secrets/{id}"),
             ("DELETE", "/v1/relay/sessions/{id}"),
-            ("PUT DELETE", "/v1/relay/quotas/{user}"),
             ("PUT DELETE", "/v1/relay/revocations/{user}"),
             ("PUT DELETE", "/v1/relay/users/{name}"),
             ("POST", "/v1/reload"),

@@ -21,8 +21,9 @@ use crate::http::web::path_item::{ALIAS_SUFFIX, operations};
 /// An example of each body, by the name of its schema. `"@Name"` stands for the example of another one.
 const EXAMPLES: &str = include_str!("examples.json");
 /// Examples of required parameters, by name. Swagger UI fills them in.
-const PARAMETERS: [(&str, &str); 11] = [
+const PARAMETERS: &[(&str, &str)] = &[
     ("log", "orders"),
+    ("room", "game-7"),
     ("group", "billing"),
     ("member", "worker1"),
     ("server", "a"),
@@ -38,6 +39,7 @@ const PARAMETERS: [(&str, &str); 11] = [
 const NODE: &str = "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa";
 const IDS: &[(&str, &str)] = &[
     ("/nodes/{id}", NODE),
+    ("/members/{id}", NODE),
     ("/issuers/{name}", "app"),
     ("/lockouts/{owner}", "user-42"),
     ("/nodes/{id}/attributes", NODE),
@@ -270,7 +272,7 @@ fn of_admission(id: &str) -> &'static [ProblemCode] {
 fn of_access(id: &str) -> &'static [ProblemCode] {
     use ProblemCode as P;
     match id {
-        "list_issuers" | "list_lockouts" => &[P::ForeignCluster],
+        "list_issuers" | "check_pass" | "list_lockouts" | "list_rooms" => &[P::ForeignCluster],
         "put_issuer" => &[P::KnownIssuer, P::ClusterFull, P::OlderServers, P::ForeignCluster],
         "remove_issuer" => &[P::UnknownIssuer, P::ForeignCluster],
         "get_rules" | "remove_rules" => &[P::NoRules, P::ForeignCluster],
@@ -280,6 +282,9 @@ fn of_access(id: &str) -> &'static [ProblemCode] {
             &[P::BadNodeId, P::UnknownNode, P::LockedOut, P::OlderServers, P::ForeignCluster]
         }
         "put_lockout" => &[P::Invalid, P::ClusterFull, P::OlderServers, P::ForeignCluster],
+        "get_room" => &[P::BadQuery, P::Invalid, P::ForeignCluster],
+        "close_room" => &[P::BadQuery, P::Invalid, P::OlderServers, P::ForeignCluster],
+        "remove_room_member" => &[P::BadNodeId, P::BadQuery, P::Invalid, P::OlderServers, P::ForeignCluster],
         "remove_lockout" => &[P::UnknownLockout, P::ForeignCluster],
         _ => of_logs(id),
     }

@@ -35,13 +35,17 @@ fn common(collection: &str, name: &str) -> Option<Parameter> {
     let text = ObjectBuilder::new().schema_type(Type::String);
     let (description, schema) = match (collection, name) {
         ("clusters", "cluster") => ("The cluster name", text),
-        ("nodes" | "pending" | "revocations", "id") => {
+        ("members" | "nodes" | "pending" | "revocations", "id") => {
             ("The node ID", text.pattern(<NodeId as Cursor>::PATTERN))
         }
         ("invitations" | "join-tokens", "id") => ("The token ID", text.pattern(<TokenId as Cursor>::PATTERN)),
         ("issuers", "name") => ("The issuer name", text.pattern(Some(NAME_PATTERN))),
         ("lockouts", "owner") => (
             "The user, up to 255 bytes of UTF-8. Encode `/` as `%2F`.",
+            text.min_length(Some(1)).max_length(Some(255)).pattern(Some(r"^[^\x00-\x1f\x7f-\x9f]+$")),
+        ),
+        ("rooms", "room") => (
+            "The percent-encoded room name, up to 255 bytes of UTF-8, or `-` to use `name` instead.",
             text.min_length(Some(1)).max_length(Some(255)).pattern(Some(r"^[^\x00-\x1f\x7f-\x9f]+$")),
         ),
         ("logs", "log") => ("The log name", text.pattern(Some(NAME_PATTERN))),

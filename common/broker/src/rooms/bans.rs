@@ -1,0 +1,166 @@
+//! Removes members from rooms, and keeps them from returning with an earlier pass.
+//!
+//! A ban takes precedence over both the rooms in a pass and `room:` rules. It is checked whenever a
+//! node enters a room, so it also covers nodes that were offline or joining during the removal.
+
+use std::time::Instant;
+
+use meetpoint_proto::access::PassTerms;
+use meetpoint_proto::wire::{Refusal, RoomUpdate};
+use meetpoint_proto::{ClusterName, Code, NodeId};
+
+use super::frame;
+use crate::Broker;
+use crate::api::{BanTarget, Departure, RemovalPreview, RoomBan, RoomBanKey};
+use crate::state::{ClusterAccess, GRACE, Standing};
+
+/// The retry delay after which a new pass has a later `iat`, which is counted in whole seconds.
+const NEXT_SECOND_MS: u64 = 1_000;
+
+impl Broker {
+    /// Describes the effect of removing `node` from a room, or of closing the room if it is `None`.
+    #[must_use]
+    pub fn preview_removal(&self, name: &ClusterName, room: &str, node: Option<NodeId>) -> RemovalPreview {
+        let Some(cluster) = self.clusters.get(name) else { return RemovalPreview::default() };
+        let nodes = node.map_or_else(|| self.occupants(name, room), |node| vec![node]);
+        let standings = nodes.iter().filter_map(|node| self.standing(cluster, node));
+
+        RemovalPreview {
+            member_count: standings.clone().filter(|standing| standing.rooms.contains(room)).count(),
+            owner: node.and_then(|node| self.standing(cluster, &node)?.owner()).map(str::to_owned),
+            pass_times: standings
+                .filter_map(|standing| standing.pass.as_ref())
+                .map(|pass| (pass.issued_unix_s, pass.until_unix_s))
+                .collect(),
+            ban_count: cluster.access.room_bans.len(),
+        }
+    }
+
+    pub(crate) fn set_room_ban(
+        &mut self,
+        now: Instant,
+        name: &ClusterName,
+        key: RoomBanKey,
+        ban: Option<RoomBan>,
+    ) {
+        let Some(cluster) = self.clusters.get_mut(name) else { return };
+        let Some(ban) = ban else {
+            cluster.access.room_bans.remove(&key);
+            return;
+        };
+        cluster.access.room_bans.insert(key.clone(), ban.clone());
+
+        let RoomBanKey { room, target } = key;
+        let (nodes, code, departure) = match target {
+            BanTarget::Everyone => (self.occupants(name, &room), Code::RoomClosed, Departure::Closed),
+            BanTarget::Node(node) => (vec![node], Code::RemovedFromRoom, Departure::Removed),
+            BanTarget::Owner(_) => return,
+        };
+
+        for &node in &nodes {
+            let Some(cluster) = self.clusters.get_mut(name) else { return };
+            if let Some(&conn) = cluster.members.get(&node) {
+                if self.take_room(now, conn, &room, departure) {
+                    let pass =
+                        self.presence(conn).and_then(|presence| presence.access.standing.pass.as_ref());
+                    let update = RoomUpdate::Refused(ban.refusal(code, pass));
+                    self.send_update(now, conn, frame(&room, update));
+                }
+            } else if let Some(absent) = cluster.access.absent.get_mut(&node)
+                && let Some(standing) = &mut absent.standing
+            {
+                standing.former_rooms.remove(&room);
+            }
+        }
+
+        // This comes last so that each member receives the reason before its connections close.
+        for node in nodes {
+            self.review_permits_of(now, name, node, true);
+        }
+    }
+
+    /// Returns a room's members, including those that have rejoined but not yet re-entered it.
+    fn occupants(&self, name: &ClusterName, room: &str) -> Vec<NodeId> {
+        let Some(cluster) = self.clusters.get(name) else { return Vec::new() };
+        let returning = cluster.access.rejoined.iter().copied().filter(|node| {
+            self.standing(cluster, node).is_some_and(|standing| standing.former_rooms.contains(room))
+        });
+
+        self.room_members(name, room).map(|member| member.id).chain(returning).collect()
+    }
+}
+
+impl ClusterAccess {
+    /// Fails if a ban prevents the node from entering the room.
+    pub(super) fn check_bans(
+        &self,
+        now_unix_s: u64,
+        room: &str,
+        node: NodeId,
+        standing: &Standing,
+    ) -> Result<(), Refusal> {
+        if standing.rooms.contains(room) || standing.former_rooms.contains(room) {
+            return Ok(());
+        }
+
+        let pass = standing.pass.as_ref();
+        let found = self.removal(now_unix_s, room, node, pass).or_else(|| {
+            let ban = self.ban(room, BanTarget::Owner(standing.owner()?.to_owned()))?;
+            // With this code, the SDK fetches a new pass even when it re-enters automatically.
+            (pass.is_some() && ban.rejects(now_unix_s, pass)).then_some((Code::AccessDenied, ban))
+        });
+        let Some((code, ban)) = found else { return Ok(()) };
+
+        let retry_after_ms = (now_unix_s == ban.cutoff_unix_s).then_some(NEXT_SECOND_MS);
+        Err(Refusal { retry_after_ms, ..ban.refusal(code, pass) })
+    }
+
+    /// Returns the latest removal of this node, or closure of the room, that applies to the pass.
+    pub(crate) fn removal(
+        &self,
+        now_unix_s: u64,
+        room: &str,
+        node: NodeId,
+        pass: Option<&PassTerms>,
+    ) -> Option<(Code, &RoomBan)> {
+        [(Code::RemovedFromRoom, BanTarget::Node(node)), (Code::RoomClosed, BanTarget::Everyone)]
+            .into_iter()
+            .filter_map(|(code, target)| Some((code, self.ban(room, target)?)))
+            .filter(|(_, ban)| ban.rejects(now_unix_s, pass))
+            .max_by_key(|(_, ban)| ban.cutoff_unix_s)
+    }
+
+    fn ban(&self, room: &str, target: BanTarget) -> Option<&RoomBan> {
+        self.room_bans.get(&RoomBanKey { room: room.to_owned(), target })
+    }
+}
+
+impl RoomBan {
+    fn rejects(&self, now_unix_s: u64, pass: Option<&PassTerms>) -> bool {
+        match pass {
+            Some(PassTerms { issued_unix_s: Some(issued), .. }) => *issued <= self.cutoff_unix_s,
+            Some(_) => now_unix_s < self.until_unix_s,
+            // Such a node has nothing to renew, so the ban only outlasts a brief disconnection.
+            None => now_unix_s < self.cutoff_unix_s.saturating_add(GRACE.as_secs()),
+        }
+    }
+
+    /// Builds the error. The hint repeats the reason, because many programs display only the hint.
+    fn refusal(&self, code: Code, pass: Option<&PassTerms>) -> Refusal {
+        let cause = match code {
+            Code::AccessDenied => "another node of this user was removed from the room",
+            _ => code.reason_and_remedy().0,
+        };
+        let reason = self.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+        let remedy = match pass {
+            Some(PassTerms { issued_unix_s: Some(issued), .. }) => {
+                format!("use a new pass with an `iat` after {} (this pass has {issued})", self.cutoff_unix_s)
+            }
+            Some(_) => "use a new pass with an `iat` claim (this pass has none)".to_owned(),
+            None => format!("wait {} s", GRACE.as_secs()),
+        };
+
+        let hint = format!("{cause}{reason}; to enter again, {remedy}");
+        Refusal { code, hint, detail: self.reason.clone(), retry_after_ms: None }
+    }
+}
