@@ -122,6 +122,11 @@ const char *meetpoint_error_text(void);
  * the error has no code. The result is valid until the next error on this thread. */
 const char *meetpoint_error_code(void);
 
+/* Returns the server's details for the last error on this thread, or NULL if there are none. For
+ * the codes "removed_from_room" and "room_closed", this is the moderator's reason. The result is
+ * valid until the next error on this thread. */
+const char *meetpoint_error_detail(void);
+
 /* If the last error on this thread was caused by a closed connection, returns why it closed. */
 meetpoint_close_reason meetpoint_error_close_reason(void);
 

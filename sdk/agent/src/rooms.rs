@@ -57,6 +57,16 @@ impl Room {
         env.send(ClientMessage::EnterRoom { room: self.name.clone(), metadata: self.metadata.clone() });
     }
 
+    /// Whether a moderator ended this stay. Only the application may decide to enter again.
+    fn is_removed(&self, code: Code) -> bool {
+        self.was_entered && matches!(code, Code::RemovedFromRoom | Code::RoomClosed)
+    }
+
+    fn needs_new_pass(&self, code: Code) -> bool {
+        let may_help = matches!(code, Code::AccessDenied | Code::RemovedFromRoom | Code::RoomClosed);
+        may_help && !self.has_fresh_pass && !self.is_removed(code)
+    }
+
     fn add(&mut self, env: &mut Env, member: RoomMember) {
         let fits = self.members.len() < MAX_MEMBERS || self.members.contains_key(&member.id);
         if !fits || member.name.parse::<NodeName>().is_err() {
@@ -176,15 +186,13 @@ impl Rooms {
                     room.tell(env, RoomNews::Entered);
                 }
             }
-            RoomUpdate::Refused(Refusal { code: Code::AccessDenied, .. })
-                if env.pass.is_some() && !room.has_fresh_pass =>
-            {
-                room.state = State::AwaitsPass;
-                room.has_fresh_pass = fetch_pass(env);
-            }
-            RoomUpdate::Refused(Refusal { retry_after_ms: Some(ms), .. }) => {
+            RoomUpdate::Refused(Refusal { code, retry_after_ms: Some(ms), .. }) if !room.is_removed(code) => {
                 room.state =
                     State::Deferred(now + Duration::from_millis(ms).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY));
+            }
+            RoomUpdate::Refused(refusal) if env.pass.is_some() && room.needs_new_pass(refusal.code) => {
+                room.state = State::AwaitsPass;
+                room.has_fresh_pass = fetch_pass(env);
             }
             RoomUpdate::Refused(refusal) => {
                 room.tell(env, RoomNews::Refused(refusal));

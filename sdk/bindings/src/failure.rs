@@ -50,6 +50,8 @@ pub struct Failure {
     pub kind: Kind,
     /// The stable code of the server or the peer, if it gave one, as in `peer_offline`.
     pub code: Option<Code>,
+    /// The server's details, such as a moderator's reason for a removal from a room.
+    pub detail: Option<Box<str>>,
     /// The SDK's message, which says what is wrong and what to do.
     pub text: String,
     /// Why the connection closed, if that caused the error.
@@ -66,6 +68,7 @@ impl Failure {
         Self {
             kind,
             code: None,
+            detail: None,
             text: text.to_string(),
             close_reason: None,
             is_transient: kind == Kind::Timeout,
@@ -135,7 +138,8 @@ impl Failure {
     }
 
     fn refused(kind: Kind, refusal: &Refusal, error: &(dyn Error + 'static)) -> Self {
-        Self { code: Some(refusal.code), ..Self::classified(kind, error) }
+        let detail = refusal.detail.as_deref().map(Box::from);
+        Self { code: Some(refusal.code), detail, ..Self::classified(kind, error) }
     }
 }
 

@@ -67,6 +67,7 @@ impl From<Kind> for Status {
 struct Last {
     text: CString,
     code: Option<CString>,
+    detail: Option<CString>,
     close_reason: ReasonNumber,
     is_transient: bool,
 }
@@ -78,8 +79,15 @@ thread_local! {
 /// Keeps the error of a call for the calling thread.
 pub(crate) fn keep(failure: Failure) -> Status {
     let code = failure.code.map(|code| c_text(code.as_str()));
+    let detail = failure.detail.as_deref().map(c_text);
     let close_reason = ReasonNumber::of(failure.close_reason.as_ref());
-    LAST.set(Last { text: c_text(failure.text), code, close_reason, is_transient: failure.is_transient });
+    LAST.set(Last {
+        text: c_text(failure.text),
+        code,
+        detail,
+        close_reason,
+        is_transient: failure.is_transient,
+    });
     failure.kind.into()
 }
 
@@ -98,6 +106,11 @@ extern "C" fn meetpoint_error_text() -> *const c_char {
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_error_code() -> *const c_char {
     LAST.with_borrow(|last| last.code.as_ref().map_or(ptr::null(), |code| code.as_ptr()))
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_error_detail() -> *const c_char {
+    LAST.with_borrow(|last| last.detail.as_ref().map_or(ptr::null(), |detail| detail.as_ptr()))
 }
 
 #[unsafe(no_mangle)]

@@ -29,9 +29,11 @@ static void rooms(meetpoint_node *ann, meetpoint_node *ben) {
     int joined;
     FAILS(MEETPOINT_ARGUMENT, "null pointer", meetpoint_node_room(NULL, "game", NULL, &anns));
     FAILS(MEETPOINT_REFUSED, "access_denied", meetpoint_node_room(ann, "other", NULL, &anns));
+    EXPECT(strstr(meetpoint_error_detail(), "room:other"));
     WORKS(meetpoint_node_room(ann, "game", NULL, &anns));
     meetpoint_set_timeout(10);
     FAILS(MEETPOINT_TIMEOUT, "10 ms", meetpoint_room_next(anns, &joined, &member));
+    EXPECT(!meetpoint_error_detail());
     meetpoint_set_timeout(PATIENCE);
     WORKS(meetpoint_node_room(ben, "game", metadata, &bens));
     FAILS(MEETPOINT_ARGUMENT, "null pointer", meetpoint_room_next(anns, NULL, &member));

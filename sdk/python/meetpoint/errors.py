@@ -14,6 +14,8 @@ class Error(Exception):
     `code` is the stable code of the server or the peer, as in `peer_offline`, if it gave one.
     """
 
+    detail: str | None = None
+    """The server's details, such as a moderator's reason for `removed_from_room` or `room_closed`."""
     is_transient: bool = False
     """Whether trying again later, on a new connection if necessary, may succeed."""
     close_reason: CloseReason | None = None

@@ -23,6 +23,7 @@ pub(crate) type Make = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>
 pub(crate) struct Exception {
     pub(crate) class: &'static str,
     pub(crate) code: Option<Code>,
+    pub(crate) detail: Option<Box<str>>,
     pub(crate) text: String,
     pub(crate) close_reason: Option<CloseReason>,
     /// If this is not set, the default of the class applies.
@@ -37,6 +38,7 @@ impl Exception {
         Self {
             class,
             code: None,
+            detail: None,
             text: text.to_string(),
             close_reason: None,
             is_transient: None,
@@ -48,6 +50,7 @@ impl Exception {
         let class = py.import("meetpoint.errors")?.getattr(self.class)?;
         let instance = class.call1((self.text, self.code.map(|code| code.as_str())))?;
 
+        instance.setattr("detail", self.detail.as_deref())?;
         if let Some(reason) = self.close_reason {
             instance.setattr("close_reason", close_reason::member(py, &reason)?)?;
             instance.setattr("peer_close", close_reason::peer_close(reason))?;
@@ -75,9 +78,17 @@ impl<'py> IntoPyObject<'py> for Exception {
 }
 
 impl From<Failure> for Exception {
-    fn from(Failure { kind, code, text, close_reason, is_transient, io_kind }: Failure) -> Self {
+    fn from(Failure { kind, code, detail, text, close_reason, is_transient, io_kind }: Failure) -> Self {
         let class = io_kind.map_or(class(kind), |io_kind| socket_class(kind, io_kind));
-        Self { class, code, text, close_reason, is_transient: Some(is_transient), numbers: Vec::new() }
+        Self {
+            class,
+            code,
+            detail,
+            text,
+            close_reason,
+            is_transient: Some(is_transient),
+            numbers: Vec::new(),
+        }
     }
 }
 

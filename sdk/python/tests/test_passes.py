@@ -34,6 +34,7 @@ class Passes(unittest.IsolatedAsyncioTestCase):
             with self.assertRaises(meetpoint.Refused) as caught:
                 await soon(ann.room("other"))
             self.assertEqual(caught.exception.code, "access_denied")
+            self.assertIn("room:other", caught.exception.detail)
 
     async def test_a_room_is_listed_and_left_while_a_task_waits(self) -> None:
         async with node("host") as host:

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use meetpoint_agent::RoomNews;
+use meetpoint_proto::NodeId;
+use meetpoint_proto::access::check_room_name;
 use meetpoint_proto::name::NameError;
 use meetpoint_proto::wire::{Profile, ProfileError, Refusal};
-use meetpoint_proto::{NodeId, NodeName};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::mpsc;
@@ -63,7 +64,7 @@ pub enum RoomEvent {
 #[non_exhaustive]
 pub enum RoomError {
     /// The room name is invalid.
-    #[error("invalid room name: {0}")]
+    #[error("{0}")]
     Name(NameError),
     /// The metadata is invalid or too large.
     #[error("{0}")]
@@ -73,6 +74,9 @@ pub enum RoomError {
     InUse,
     /// The node was denied entry to the room or was removed from it. The [`Refusal`] contains the
     /// reason.
+    ///
+    /// If the code is [`RemovedFromRoom`](crate::Code::RemovedFromRoom) or
+    /// [`RoomClosed`](crate::Code::RoomClosed), [`Refusal::detail`] is the moderator's reason.
     #[error("{}: {}", .0.code, .0.hint)]
     Refused(Refusal),
     /// This node has shut down.
@@ -140,7 +144,7 @@ impl Room {
         name: &str,
         metadata: BTreeMap<String, String>,
     ) -> Result<Self, RoomError> {
-        name.parse::<NodeName>().map_err(RoomError::Name)?;
+        check_room_name(name).map_err(|error| RoomError::Name(error.into()))?;
         let profile = Profile { metadata, ..Profile::default() };
         profile.check().map_err(RoomError::Metadata)?;
         let (changed, changes) = mpsc::channel(1);

@@ -10,8 +10,8 @@ use crate::api::room::{Room, RoomError};
 impl Node {
     /// Enters a room, which is a named group in which nodes can discover each other.
     ///
-    /// The node stays in the room until the returned [`Room`] is dropped. Room names follow the
-    /// same rules as [node names](crate::Builder::name), but are case-sensitive.
+    /// The node stays in the room until the returned [`Room`] is dropped. A room name is any text
+    /// of 1 to 255 bytes without control characters. Names are compared exactly.
     ///
     /// This call waits until the node is connected to its [home server](Node::membership). If the
     /// node's [pass](crate::Builder::pass) does not grant access to the room, the node fetches a

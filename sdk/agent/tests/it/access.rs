@@ -193,3 +193,21 @@ fn updates_of_an_earlier_stay_are_ignored() {
     update(&mut rig, RoomUpdate::Entered);
     assert_eq!(news(&mut rig), [RoomNews::Joined(Box::new(member(3))), RoomNews::Entered]);
 }
+
+#[test]
+fn a_removed_node_fetches_a_pass_only_if_the_application_enters_again() {
+    for code in [Code::RemovedFromRoom, Code::RoomClosed] {
+        let mut rig = with_pass();
+        rig.join();
+        enter(&mut rig);
+        update(&mut rig, RoomUpdate::Entered);
+
+        let removal = Refusal::new(code).detail("cheating");
+        update(&mut rig, RoomUpdate::Refused(removal.clone()));
+        assert_eq!(news(&mut rig).last(), Some(&RoomNews::Refused(removal.clone())));
+
+        enter(&mut rig);
+        update(&mut rig, RoomUpdate::Refused(removal));
+        assert_eq!(fetches(&mut rig), 1);
+    }
+}

@@ -93,6 +93,8 @@ const RETRIED: &[Code] = &[
     Code::TooManyLeases,
     Code::TooManyDecisions,
     Code::AccessDenied,
+    Code::RemovedFromRoom,
+    Code::RoomClosed,
     Code::RoomFull,
     Code::TooManyRooms,
     Code::BadCertificate,
