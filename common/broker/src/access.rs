@@ -12,6 +12,12 @@ use crate::api::ConnId;
 use crate::state::{Attestation, Cluster, Standing};
 
 impl Broker {
+    /// Returns the owner of a node that is online or has recently left.
+    #[must_use]
+    pub fn owner_of(&self, cluster: &ClusterName, node: &NodeId) -> Option<String> {
+        self.standing(self.clusters.get(cluster)?, node)?.owner().map(str::to_owned)
+    }
+
     pub(crate) fn has_rules(&self, conn: ConnId) -> bool {
         self.cluster_of(conn).is_some_and(|cluster| cluster.access.rules.is_some())
     }
@@ -123,10 +129,10 @@ impl Broker {
         let is_changed = *presence.access.standing.subject.attributes() != attributes;
         let mut viewers = if is_changed { cluster.viewers(presence) } else { Vec::new() };
         let standing = &mut presence.access.standing;
-        cluster.access.remove_owned(standing, conn);
+        cluster.access.remove_from_groups(standing, conn);
         standing.subject.set_attributes(attributes);
         standing.refresh(cluster.access.rules.as_deref());
-        cluster.access.add_owned(standing, conn);
+        cluster.access.add_to_groups(standing, conn);
         if is_changed && cluster.access.rules.is_some() {
             viewers.extend(cluster.viewers(presence));
             viewers.sort_unstable();

@@ -135,7 +135,7 @@ impl Broker {
         let Some(stay) = last.and_then(|last| last.current.as_mut()?.stay.take()) else { return };
         self.sources.leave(stay.source);
         let (presence, cluster, node) = (stay.id, of.clone(), *node);
-        self.outputs.push_back(Output::Event(Event::Left { presence, cluster, node, graceful }));
+        self.outputs.push_back(Output::Event(Event::Left { presence, cluster, node, owner: None, graceful }));
     }
 
     /// A node that is present, by a control connection or by its announcements.

@@ -155,7 +155,8 @@ impl Broker {
         let Some(state) = self.conns.get(&conn) else { return };
         let source = state.source;
         let member = self.presence(conn).map(|presence| (presence.cluster.clone(), presence.node));
-        self.outputs.push_back(Output::Event(Event::Rejected { source, code: refusal.code, member }));
+        let owner = member.as_ref().and_then(|(cluster, node)| self.owner_of(cluster, node));
+        self.outputs.push_back(Output::Event(Event::Rejected { source, code: refusal.code, member, owner }));
         self.send(conn, ServerMessage::Rejected(refusal));
         self.outputs.push_back(Output::Close { conn });
         self.drop_conn(now, conn, Departure::Exited);
@@ -312,6 +313,8 @@ impl Broker {
                 Some(now + self.limits.ephemeral_grace),
             );
         }
-        self.outputs.push_back(Output::Event(Event::Left { presence, cluster, node, graceful }));
+
+        let owner = self.owner_of(&cluster, &node);
+        self.outputs.push_back(Output::Event(Event::Left { presence, cluster, node, owner, graceful }));
     }
 }

@@ -52,8 +52,12 @@ impl Broker {
     /// Tells the other subscribers about a member, if it is in the directory.
     pub(crate) fn announce(&mut self, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
-        if cluster.access.rules.is_some() && (presence.announced || cluster.siblings(presence).is_some()) {
-            let viewers = cluster.viewers(presence);
+        if cluster.access.rules.is_some() {
+            let viewers = if presence.announced {
+                cluster.viewers(presence)
+            } else {
+                cluster.siblings(presence).into_iter().collect()
+            };
             return self.show_to(conn, viewers);
         }
         if !presence.announced {

@@ -1,8 +1,9 @@
 //! Per-member views of the peer directory, for clusters that have access rules.
 //!
 //! A member's view is called its *listing*. The candidates for a listing are the nodes in the
-//! directory and the nodes with the same owner as the member. Both sets are bounded, so a change
-//! never requires evaluating every pair of nodes.
+//! directory and the nodes in the member's *groups*. A group consists of the nodes with the same
+//! owner, or with the same tag if a `same-tag` selector covers it. All these sets are bounded, so a
+//! change never requires evaluating every pair of nodes.
 //!
 //! A candidate is listed if the rules allow the member to reach it. Access that depends on sharing
 //! a room does not count.
@@ -19,10 +20,10 @@ use crate::api::{ConnId, Output};
 use crate::directory::pages;
 use crate::state::{Cluster, Presence, Timer};
 
-/// The nodes of an owner who has more than this are listed only if they are in the directory.
-const MAX_LISTED_OF_OWNER: usize = 100;
-/// The nodes of an owner that are told of a change of one of them.
-const MAX_VIEWERS_OF_OWNER: usize = 1_024;
+/// The nodes of a larger group are listed only if they are in the directory.
+const MAX_LISTED_OF_GROUP: usize = 100;
+/// The maximum number of nodes in a group that are notified when one of them changes.
+const MAX_VIEWERS_OF_GROUP: usize = 1_024;
 /// New rules reach the listings in steps, so that the broker keeps answering.
 const LISTINGS_PER_STEP: usize = 100;
 const STEP_INTERVAL: Duration = Duration::from_millis(10);
@@ -30,29 +31,42 @@ const STEP_INTERVAL: Duration = Duration::from_millis(10);
 impl Cluster {
     /// The members whose listings may have this one.
     pub(crate) fn viewers(&self, peer: &Presence) -> Vec<ConnId> {
-        // Only the oldest nodes of a large owner have joined while its nodes were listed.
-        let owned = self.access.owned_by(peer.access.standing.owner()).iter().take(MAX_VIEWERS_OF_OWNER);
-        if peer.announced {
-            self.subscribers
-                .iter()
-                .chain(owned.filter(|conn| !self.subscribers.contains(*conn)))
-                .copied()
-                .collect()
+        let standing = &peer.access.standing;
+        // While listings still follow earlier rules, any tag may be the reason for an entry.
+        let tags: Vec<&String> = if self.access.outdated.is_empty() {
+            standing.shareable_tags().collect()
         } else {
-            owned.copied().collect()
+            standing.subject.attributes().tags.iter().collect()
+        };
+
+        // Only the oldest nodes of a large group have joined while its nodes were listed.
+        let groups = tags.into_iter().map(|tag| self.access.tags.members(tag));
+        let groups = groups.chain([self.access.owned_by(standing.owner())]);
+        let mut viewers: Vec<ConnId> =
+            groups.flat_map(|group| group.iter().take(MAX_VIEWERS_OF_GROUP)).copied().collect();
+        if peer.announced {
+            viewers.extend(&self.subscribers);
         }
+
+        viewers.sort_unstable();
+        viewers.dedup();
+        viewers
     }
 
-    /// The nodes of a member's owner, unless they are too many to list.
-    pub(crate) fn siblings(&self, member: &Presence) -> Option<&BTreeSet<ConnId>> {
-        let owned = self.access.owned_by(member.access.standing.owner());
-        (owned.len() <= MAX_LISTED_OF_OWNER).then_some(owned)
+    /// The nodes in those of a member's groups that are small enough to be listed.
+    pub(crate) fn siblings(&self, member: &Presence) -> BTreeSet<ConnId> {
+        let standing = &member.access.standing;
+        let groups = standing.shareable_tags().map(|tag| self.access.tags.members(tag));
+        let groups = groups.chain([self.access.owned_by(standing.owner())]);
+        groups.filter(|group| group.len() <= MAX_LISTED_OF_GROUP).flatten().copied().collect()
     }
 
     fn lists(&self, viewer: &Presence, peer: &Presence) -> bool {
         let from = &viewer.access.standing;
         let to = &peer.access.standing;
-        let is_candidate = peer.announced || (from.owner().is_some() && from.owner() == to.owner());
+        let is_candidate = peer.announced
+            || (from.owner().is_some() && from.owner() == to.owner())
+            || from.shareable_tags().any(|tag| to.subject.attributes().tags.contains(tag));
         is_candidate && !viewer.is_dormant && viewer.node != peer.node && self.access.reaches(from, to, false)
     }
 }
@@ -90,7 +104,8 @@ impl Broker {
     /// Sends a member the changes of its listing.
     pub(crate) fn update_listing(&mut self, conn: ConnId) {
         let Some((viewer, cluster)) = self.with_cluster(conn) else { return };
-        let candidates = cluster.announced.iter().chain(cluster.siblings(viewer).into_iter().flatten());
+        let siblings = cluster.siblings(viewer);
+        let candidates = cluster.announced.union(&siblings);
         let is_listed = |peer: &ConnId| self.presence(*peer).is_some_and(|peer| cluster.lists(viewer, peer));
         let listed: BTreeSet<ConnId> = candidates.copied().filter(is_listed).collect();
         let is_news =

@@ -9,7 +9,10 @@
 
 mod action;
 mod attributes;
+mod comments;
 mod document;
+mod names;
+mod pattern;
 mod pattern_index;
 mod rule_set;
 mod rules;
@@ -21,6 +24,10 @@ pub use action::{Action, Allowed, CLUSTER_OPERATIONS};
 pub use attributes::{
     Attributes, AttributesError, MAX_OWNER_BYTES, MAX_PASS_BYTES, MAX_PASS_ROOMS, MAX_TAGS, PassTerms, Permit,
 };
+pub use comments::strip_comments;
 pub use document::{Document, DocumentError, MAX_RULES, Rule, Test, TestNode};
+pub use names::{
+    InvalidName, MAX_ROOM_NAME_BYTES, MAX_TAG_BYTES, check_room_name, check_room_pattern, check_tag,
+};
 pub use rules::{Matches, Rules, Subject};
 pub use selector::Selector;

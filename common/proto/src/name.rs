@@ -16,6 +16,7 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
+use crate::access::InvalidName;
 use crate::id::NodeId;
 
 /// Longest name, in characters: a DNS label's bound (RFC 1035, section 2.3.4).
@@ -44,6 +45,10 @@ pub enum NameError {
         /// Zero-based, in characters.
         position: usize,
     },
+    /// A name that may be free text, such as a room name, is empty, is too long or contains a
+    /// control character.
+    #[error(transparent)]
+    Text(#[from] InvalidName),
 }
 
 /// Whether two texts are the same name: neither case nor a final dot makes a difference, as in DNS (RFC 4343; RFC 1034,

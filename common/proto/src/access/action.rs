@@ -6,6 +6,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::check_room_pattern;
+use super::pattern::matches;
+
 /// The operation names that are valid in [`Action::Cluster`].
 pub const CLUSTER_OPERATIONS: [&str; 6] =
     ["membership", "messages", "services", "sessions", "transactions", "admin"];
@@ -71,6 +74,11 @@ impl<'a> Action<'a> {
             "invalid action: expected connect, blocks or KIND:NAME (such as offer:ssh), where KIND is \
              protocol, offer, cluster, log-read, log-append, log-manage, lease or room",
         )?;
+        if matches!(action, Self::Room(_)) {
+            check_room_pattern(name).map_err(|error| error.to_string())?;
+            return Ok(action);
+        }
+
         let stem = name.strip_suffix('*').unwrap_or(name);
         if text.len() > MAX_ACTION_BYTES
             || stem.contains(|c: char| matches!(c, '*' | '"' | '\\') || c.is_control() || c.is_whitespace())
@@ -156,8 +164,4 @@ impl Allowed {
             .iter()
             .filter_map(move |pattern| if pattern == "*" { Some("*") } else { pattern.strip_prefix(kind) })
     }
-}
-
-pub(super) fn matches(pattern: &str, name: &str) -> bool {
-    pattern.strip_suffix('*').map_or(pattern == name, |prefix| name.starts_with(prefix))
 }

@@ -3,15 +3,18 @@
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::action::{Allowed, matches};
-use crate::name::{Capability, MAX_NAME_LEN};
+use super::pattern::matches;
+use super::{Allowed, InvalidName, check_tag};
 
 /// The longest owner: the limit of a subject in OIDC.
 pub const MAX_OWNER_BYTES: usize = 255;
 /// The most tags of a node.
-pub const MAX_TAGS: usize = 16;
+pub const MAX_TAGS: usize = 64;
+/// The maximum total length of a node's tags. JSON escaping can double it, and the result must fit
+/// into one frame together with the largest permit.
+const MAX_TOTAL_TAG_BYTES: usize = 4_096;
 /// The longest pass.
-pub const MAX_PASS_BYTES: usize = 8_192;
+pub const MAX_PASS_BYTES: usize = 16_384;
 /// The most rooms that a pass names.
 pub const MAX_PASS_ROOMS: usize = 32;
 
@@ -32,12 +35,19 @@ pub enum AttributesError {
     /// The owner is empty or too long, or has a control character.
     #[error("invalid owner: must be 1 to {MAX_OWNER_BYTES} bytes long and contain no control characters")]
     Owner,
-    /// There are too many tags, or one is no name.
+    /// A tag is invalid.
+    #[error("invalid tags: {0}")]
+    Tag(#[from] InvalidName),
+    /// There are too many tags, or they are too long in total.
     #[error(
-        "invalid tags: expected at most {MAX_TAGS} tags, each consisting of 1 to {MAX_NAME_LEN} letters, \
-         digits, '.', '_' or '-'"
+        "too many tags: {count} with {bytes} bytes in total (limit {MAX_TAGS} tags and {MAX_TOTAL_TAG_BYTES} bytes)"
     )]
-    Tags,
+    Tags {
+        /// The number of distinct tags.
+        count: usize,
+        /// Their total length.
+        bytes: usize,
+    },
 }
 
 impl Attributes {
@@ -51,11 +61,15 @@ impl Attributes {
         }) {
             return Err(AttributesError::Owner);
         }
-        if tags.len() > MAX_TAGS || tags.iter().any(|tag| tag.parse::<Capability>().is_err()) {
-            return Err(AttributesError::Tags);
-        }
+
+        tags.iter().try_for_each(|tag| check_tag(tag))?;
         tags.sort();
         tags.dedup();
+
+        let bytes = tags.iter().map(String::len).sum();
+        if tags.len() > MAX_TAGS || bytes > MAX_TOTAL_TAG_BYTES {
+            return Err(AttributesError::Tags { count: tags.len(), bytes });
+        }
         Ok(Self { owner, tags })
     }
 
@@ -69,10 +83,13 @@ impl Attributes {
 /// What a verified pass grants besides [`Attributes`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PassTerms {
-    /// The rooms that the node may enter. A final `*` stands for any rest.
+    /// The rooms that the node may enter. See [`check_room_pattern`](super::check_room_pattern).
     pub rooms: Vec<String>,
     /// The end of the pass, in seconds since 1970.
     pub until_unix_s: u64,
+    /// The `iat` claim, if the pass has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issued_unix_s: Option<u64>,
 }
 
 impl PassTerms {

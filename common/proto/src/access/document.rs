@@ -12,7 +12,7 @@ pub const MAX_RULES: usize = 2_000;
 /// The most entries of a rule's `from`, `to` or `allow`.
 const MAX_ENTRIES: usize = 64;
 /// The bytes of all different actions at peers. A permit may have all of them twice, and has to fit a frame.
-const MAX_PEER_ACTION_BYTES: usize = 24 << 10;
+pub(super) const MAX_PEER_ACTION_BYTES: usize = 24 << 10;
 
 /// A cluster's access rules. Whatever no rule allows is denied.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,7 +120,9 @@ impl Rule {
     /// Checks the rule at this place, and returns the selectors of `from` and `to`.
     pub(super) fn parse(&self, place: &str) -> Result<(Vec<Selector>, Vec<Selector>), DocumentError> {
         let from = each(&format!("{place}.from"), &self.from, |text| match text.parse()? {
-            Selector::SameOwner | Selector::SameRoom => Err(format!("{text} can only be used in `to`")),
+            Selector::SameOwner | Selector::SameRoom | Selector::SameTag(_) => {
+                Err(format!("{text} can only be used in `to`"))
+            }
             selector => Ok(selector),
         })?;
         let to = self.to.as_ref().map(|to| each(&format!("{place}.to"), to, str::parse)).transpose()?;

@@ -3,14 +3,16 @@
 //! Without it, running a document's tests would compare every action of every test with every
 //! pattern of every matching rule.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::document::Rule;
+use super::pattern::Pattern;
 use super::rule_set::RuleSet;
 
 #[derive(Default)]
 pub(super) struct PatternIndex<'a> {
-    exact: BTreeMap<&'a str, RuleSet>,
+    exact: BTreeMap<Cow<'a, str>, RuleSet>,
     /// The patterns that end with `*`, without that character.
     prefixes: BTreeMap<&'a str, RuleSet>,
 }
@@ -20,11 +22,10 @@ impl<'a> PatternIndex<'a> {
         let mut index = Self::default();
         for (number, rule) in rules.iter().enumerate() {
             for pattern in &rule.allow.0 {
-                let entry = match pattern.strip_suffix('*') {
-                    Some(prefix) => index.prefixes.entry(prefix),
-                    None => index.exact.entry(pattern.as_str()),
-                };
-                entry.or_default().insert(number);
+                match Pattern::new(pattern) {
+                    Pattern::Prefix(prefix) => index.prefixes.entry(prefix).or_default().insert(number),
+                    Pattern::Exact(action) => index.exact.entry(action).or_default().insert(number),
+                }
             }
         }
         index

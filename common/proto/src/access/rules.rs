@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::document::{each, parse_action};
+use super::pattern::Pattern;
 use super::pattern_index::PatternIndex;
 use super::rule_set::RuleSet;
 use super::{Action, Allowed, Attributes, Document, DocumentError, Selector, Test, TestNode};
@@ -42,6 +43,15 @@ pub struct Matches {
     owner: Option<String>,
     from: RuleSet,
     to: RuleSet,
+    /// For each of the node's tags, the rules with a `same-tag` selector that covers it, if any.
+    same_tag: BTreeMap<String, RuleSet>,
+}
+
+impl Matches {
+    /// Returns the node's tags that a `same-tag` selector covers.
+    pub fn shareable_tags(&self) -> impl Iterator<Item = &String> {
+        self.same_tag.keys()
+    }
 }
 
 /// The rules that have each selector.
@@ -50,6 +60,7 @@ struct Index {
     any: RuleSet,
     same_owner: RuleSet,
     same_room: RuleSet,
+    tag_prefixes: BTreeMap<String, RuleSet>,
     tags: BTreeMap<String, RuleSet>,
     owners: BTreeMap<String, RuleSet>,
     names: BTreeMap<String, RuleSet>,
@@ -61,6 +72,7 @@ impl Index {
             Selector::Any => self.any.insert(rule),
             Selector::SameOwner => self.same_owner.insert(rule),
             Selector::SameRoom => self.same_room.insert(rule),
+            Selector::SameTag(prefix) => self.tag_prefixes.entry(prefix).or_default().insert(rule),
             Selector::Tag(tag) => self.tags.entry(tag).or_default().insert(rule),
             Selector::Owner(owner) => self.owners.entry(owner).or_default().insert(rule),
             Selector::Name(name) => self.names.entry(name).or_default().insert(rule),
@@ -74,6 +86,17 @@ impl Index {
         let by_tags = tags.iter().filter_map(|tag| self.tags.get(tag));
         let sets = self.names.get(&node.name).into_iter().chain(by_owner).chain(by_tags);
         sets.fold(self.any.clone(), RuleSet::union)
+    }
+
+    /// Returns the rules that select a peer because it shares this tag with the caller.
+    fn select_by_shared_tag(&self, tag: &str) -> Option<RuleSet> {
+        if self.tag_prefixes.is_empty() {
+            return None;
+        }
+
+        let mut sets = (0..=tag.len()).filter_map(|len| self.tag_prefixes.get(tag.get(..len)?));
+        let first = sets.next()?.clone();
+        Some(sets.fold(first, RuleSet::union))
     }
 }
 
@@ -116,6 +139,14 @@ impl Rules {
         &self.document
     }
 
+    /// Returns whether any `tag` or `same-tag` selector covers this tag.
+    #[must_use]
+    pub fn uses_tag(&self, tag: &str) -> bool {
+        self.from.tags.contains_key(tag)
+            || self.to.tags.contains_key(tag)
+            || self.to.select_by_shared_tag(tag).is_some()
+    }
+
     /// The numbers of the rules that allow one node something at another.
     #[must_use]
     pub fn between(&self, from: &Subject, to: &Subject, share_room: bool) -> BTreeSet<usize> {
@@ -127,10 +158,12 @@ impl Rules {
     /// Looks a node up once for many decisions.
     #[must_use]
     pub fn matches(&self, node: &Subject) -> Matches {
+        let with_rules = |tag: &String| self.to.select_by_shared_tag(tag).map(|rules| (tag.clone(), rules));
         Matches {
             owner: node.attributes.owner.clone(),
             from: self.from.select(node),
             to: self.to.select(node),
+            same_tag: node.attributes.tags.iter().filter_map(with_rules).collect(),
         }
     }
 
@@ -142,10 +175,13 @@ impl Rules {
         share_room: bool,
     ) -> impl Iterator<Item = usize> {
         let share_owner = from.owner.is_some() && from.owner == to.owner;
+        let shared_tags = from.same_tag.keys().filter_map(|tag| to.same_tag.get(tag));
+        let by_tag = shared_tags.fold(RuleSet::default(), RuleSet::union);
+
         from.from.masked(move |index| {
             let by_owner = if share_owner { self.to.same_owner.word(index) } else { 0 };
             let by_room = if share_room { self.to.same_room.word(index) } else { 0 };
-            to.to.word(index) | by_owner | by_room
+            to.to.word(index) | by_owner | by_room | by_tag.word(index)
         })
     }
 
@@ -216,14 +252,14 @@ impl Rules {
         has_peer: bool,
         is_wanted: bool,
     ) -> Result<(), String> {
-        let action = parse_action(text, has_peer)?;
-        if text.ends_with('*') && (is_wanted || action.is_some()) {
-            return Err("wildcards are not allowed in tests, except for a bare * in `deny`".to_owned());
-        }
+        parse_action(text, has_peer)?;
 
-        let allowing = match action {
-            Some(_) => patterns.first_allowing(text, rules),
-            None => rules.masked(|_| u64::MAX).next(),
+        let allowing = match Pattern::new(text) {
+            Pattern::Exact(action) => patterns.first_allowing(&action, rules),
+            Pattern::Prefix("") if !is_wanted => rules.masked(|_| u64::MAX).next(),
+            Pattern::Prefix(_) => {
+                return Err("wildcards are not allowed in tests, except for a bare * in `deny`".to_owned());
+            }
         };
         match allowing {
             None if is_wanted => Err(format!("no rule allows {text}")),

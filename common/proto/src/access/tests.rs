@@ -53,6 +53,10 @@ fn a_mistake_is_named_with_its_place() {
     for (rule, place) in [
         (json!({"from": ["*", "group:x"], "allow": ["*"]}), "from[1]"),
         (json!({"from": ["same-room"], "allow": ["*"]}), "from[0]"),
+        (json!({"from": ["same-tag:org:"], "allow": ["*"]}), "from[0]"),
+        (json!({"from": ["tag:org:*"], "allow": ["*"]}), "from[0]"),
+        (json!({"from": ["*"], "to": ["same-tag:"], "allow": ["*"]}), "to[0]"),
+        (json!({"from": ["*"], "allow": ["room:a\nb"]}), "allow[0]"),
         (json!({"from": ["*"], "to": [], "allow": ["*"]}), "to"),
         (json!({"from": ["*"], "allow": ["connect"]}), "allow[0]"),
         (json!({"from": ["*"], "allow": ["lease:a*b"]}), "allow[0]"),
@@ -117,4 +121,72 @@ fn a_large_document_in_which_all_rules_match_all_tests_is_checked() {
 
     let error = rules(json!({"rules": vec![rule; 1000], "tests": tests})).unwrap_err();
     assert_eq!(error.to_string(), "tests[1000].deny[0]: offer:a63 should be denied, but rules[0] allows it");
+}
+
+#[test]
+fn same_tag_requires_an_identical_tag_with_the_prefix() {
+    let to = ["same-tag:org:", "same-tag:/équipe/*", "same-tag:*", "tag:Domain Users", r"tag:5\*"];
+    let list = to.map(|to| json!({"from": ["*"], "to": [to], "allow": ["connect"]}));
+    let rules = rules(json!({"rules": list})).unwrap();
+    let caller = node("a", None, &["org:acme", "org:initech", "/équipe/db", "staff"]);
+
+    for (tags, expected) in [
+        (vec![], vec![]),
+        (vec!["org:acme2", "org:Acme", "org:", "org:*", "55"], vec![]),
+        (vec!["org:other", "staff"], vec![2]),
+        (vec!["org:initech"], vec![0, 2]),
+        (vec!["org:acme", "/équipe/db"], vec![0, 1, 2]),
+        (vec!["Domain Users", "5*"], vec![3, 4]),
+    ] {
+        let found = rules.between(&caller, &node("b", None, &tags), false);
+        assert_eq!(Vec::from_iter(found), expected, "{tags:?}");
+    }
+}
+
+#[test]
+fn passes_rules_and_rule_tests_agree_on_room_patterns() {
+    let longest = "会".repeat(85);
+    for (pattern, room, is_allowed) in [
+        ("Friday \"night\"", "Friday \"night\"", true),
+        ("Friday night", "friday night", false),
+        (longest.as_str(), longest.as_str(), true),
+        ("acme/*", "acme/küche", true),
+        ("a*b", "a*b", true),
+        ("a*b", "axb", false),
+        (r"solo-\*", "solo-*", true),
+        (r"solo-\*", "solo-ann", false),
+        (r"solo-\\*", r"solo-\*", true),
+        (r"solo-\\*", r"solo-\ann", false),
+    ] {
+        let terms = PassTerms { rooms: vec![pattern.to_owned()], until_unix_s: 0, issued_unix_s: None };
+        assert_eq!(terms.has_room(room), is_allowed, "{pattern} {room}");
+
+        let literal = room.strip_suffix('*').map_or_else(|| room.to_owned(), |stem| format!(r"{stem}\*"));
+        let expectation = if is_allowed { "allow" } else { "deny" };
+        let rules = rules(json!({
+            "rules": [{"from": ["*"], "allow": [format!("room:{pattern}")]}],
+            "tests": [{"from": {}, expectation: [format!("room:{literal}")]}],
+        }));
+        assert_eq!(rules.unwrap().allows_at_server(&Subject::default(), Action::Room(room)), is_allowed);
+    }
+}
+
+#[test]
+fn an_invalid_name_is_rejected_with_the_reason() {
+    for (name, reason) in [("", "is empty"), ("a\u{85}", "U+0085"), (&"é".repeat(128), "is 256 bytes long")]
+    {
+        assert!(check_room_name(name).unwrap_err().to_string().contains(reason));
+        assert!(Attributes::new(None, vec![name.to_owned()]).unwrap_err().to_string().contains(reason));
+    }
+}
+
+#[test]
+fn the_largest_permit_leaves_space_in_its_frame_for_an_introduction() {
+    let tags = |count: usize, len: usize| (0..count).map(|n| format!("{n:\">len$}")).collect();
+    assert!(Attributes::new(None, tags(MAX_TAGS + 1, 2)).is_err());
+    assert!(Attributes::new(None, tags(MAX_TAGS, 65)).is_err());
+
+    let peer = Attributes::new(Some("\"".repeat(MAX_OWNER_BYTES)), tags(MAX_TAGS, 64)).unwrap();
+    let len = json!(Permit::unlimited(peer)).to_string().len() + 2 * document::MAX_PEER_ACTION_BYTES;
+    assert!(len + (7 << 10) < crate::wire::MAX_FRAME_BYTES, "{len}");
 }
