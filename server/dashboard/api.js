@@ -56,6 +56,11 @@ export async function get(path, signal) {
   return (await ask(path, 'application/json', signal)).json();
 }
 
+/** Like `get`, but returns the unparsed text, which may contain comments. */
+export async function getWithComments(path, signal) {
+  return (await ask(path, 'application/jsonc, application/json', signal)).text();
+}
+
 /** Sends a change, once: an object, or JSON as text. Returns the answer's body, or `null` if it has none. */
 export async function change(method, path, body) {
   const response = await ask(path, 'application/json', AbortSignal.timeout(CHANGE_TIMEOUT_MS), body && { 'content-type': 'application/json' }, { method, body: typeof body === 'string' ? body : JSON.stringify(body) });

@@ -20,12 +20,13 @@ const THEMES = ['auto', 'light', 'dark'];
  * `lists` names the store's lists that it shows, and `beyond` says what it has in spite of their limits.
  */
 const GROUPS = {
-  Network: [['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['paths', 'Paths', paths], ['latency', 'Latency', onDemand('latency')]],
+  Network: [['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['rooms', 'Rooms', onDemand('rooms')], ['paths', 'Paths', paths], ['latency', 'Latency', onDemand('latency')]],
   Service: [['servers', 'Servers and seeds', onDemand('servers')], ['relay', 'Relay', onDemand('relay')], ['events', 'Events', events]],
   Security: [['tokens', 'Tokens', onDemand('tokens')], ['access', 'Access', onDemand('access')], ['audit', 'Audit', onDemand('audit')]],
   'Add-ons': [['members', 'Members', members], ['logs', 'Logs', onDemand('logs')], ['published', 'Published', onDemand('published')]],
 };
 const TABS = Object.values(GROUPS).flat();
+const room = onDemand('rooms', 'room');
 const deadLetters = onDemand('logs', 'deadLetters');
 
 const by = (id) => document.getElementById(id);
@@ -44,6 +45,7 @@ function route() {
 
 function page([first = '', ...rest]) {
   if (first === 'nodes' && rest.length === 1) return node;
+  if (first === 'rooms' && rest.length === 1) return room;
   if (first === 'logs' && rest.length === 2) return deadLetters;
   if (first === 'paths' && rest.length === 2) return between;
   return rest.length === 0 ? TABS.find(([name]) => name === first)?.[2] : undefined;

@@ -117,7 +117,8 @@ function save(label, columns, rows) {
   const field = (value) => {
     // A spreadsheet would run text that begins like a formula. Nodes choose their names.
     const text = typeof value === 'string' ? value.replace(/^[=+\-@\t\r]/, "'$&") : String(value === undefined || value === null ? '' : Number(value.toFixed(3)));
-    return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+    // In some locales, a semicolon also separates cells.
+    return /[",;\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
   };
   const lines = [columns.map((column) => (column.unit ? `${column.title} (${column.unit})` : column.title)), ...rows.map((row) => columns.map((column) => column.value(row)))];
   // The byte order mark tells Excel that the file is UTF-8.

@@ -22,20 +22,20 @@ export const isSegment = (name) => new RegExp(`^${SEGMENT}`).test(name);
 
 /**
  * `isStale`: somebody else has changed the rules since the edit began.
- * @type {(store: Store, checked: Rules, isStale: boolean, saved: (rules: Rules) => void) => void}
+ * @type {(store: Store, checked: { text: string, count: number }, isStale: boolean, saved: (rules: Rules) => void) => void}
  */
 export function saveRules(store, checked, isStale, saved) {
   confirm(store, {
     title: 'Save access rules',
     effects: () => [
       isStale && 'The rules were changed on the server after you started editing. Saving will overwrite those changes.',
-      `Cluster “${store.cluster.name}” will have ${plural(checked.rules.length, 'rule')}. Anything that the rules do not allow will be denied, and existing connections that are no longer allowed will be closed immediately.`,
+      `Cluster “${store.cluster.name}” will have ${plural(checked.count, 'rule')}. Anything that the rules do not allow will be denied, and existing connections that are no longer allowed will be closed immediately.`,
     ],
     command: () => ['rules', 'set', 'rules.json'],
     verb: 'Save',
     danger: isStale,
     async run() {
-      saved(await change('PUT', `${store.base()}/rules`, checked));
+      saved(await change('PUT', `${store.base()}/rules`, checked.text));
       return 'Access rules saved.';
     },
   });
@@ -67,7 +67,8 @@ export function addIssuer(store, known) {
     title: 'Add issuer',
     fields: [
       field('name', 'Name', { required: true, maxlength: 63, pattern: SEGMENT }),
-      field('keys', 'Public keys', { required: true, rows: 4, oninput, help: 'Paste the keys in PEM format, or enter a JWKS URL.' }),
+      field('keys', 'Public keys', { required: true, rows: 4, oninput, help: 'Paste the keys in PEM format, or enter a JWKS URL. For an OpenID Connect provider, use “meetpoint issuers add --oidc”.' }),
+      field('prefix', 'Owner prefix', { help: 'Keeps this issuer’s users apart from users with the same ID at other issuers.' }),
       field('issuer', 'Issuer claim (iss)', { maxlength: 255, placeholder: 'Defaults to the name' }),
       field('audience', 'Audience claim (aud)', { maxlength: 255, placeholder: `meetpoint:${store.cluster.name}` }),
     ],
@@ -75,11 +76,12 @@ export function addIssuer(store, known) {
       `Anyone with the matching private key will be able to add nodes to cluster “${store.cluster.name}”, with any owner and tags.`,
       known.some((one) => one.name === name) && `This will replace the existing issuer “${name}”.`,
     ],
-    command: (/** @type {Fields} */ { name, keys, issuer, audience }) => ['issuers', 'add', name || 'NAME', isUrl(keys) ? flag('jwks-url', keys) : flag('key', 'public.pem'), flag('issuer', issuer), flag('audience', audience)],
+    command: (/** @type {Fields} */ { name, keys, prefix, issuer, audience }) => ['issuers', 'add', name || 'NAME', isUrl(keys) ? flag('jwks-url', keys) : flag('key', 'public.pem'), flag('issuer', issuer), flag('audience', audience), flag('owner-prefix', prefix)],
     verb: 'Add',
-    async run(/** @type {Fields} */ { name, keys, issuer, audience }) {
-      await change('PUT', `${store.base()}/issuers/${seg(name)}`, { [isUrl(keys) ? 'jwks_url' : 'public_key']: keys, issuer: issuer || undefined, audience: audience || undefined });
-      return `Issuer ${name} added.`;
+    async run(/** @type {Fields} */ { name, keys, prefix, issuer, audience }) {
+      const added = await change('PUT', `${store.base()}/issuers/${seg(name)}`, { [isUrl(keys) ? 'jwks_url' : 'public_key']: keys, issuer: issuer || undefined, audience: audience || undefined, owner_prefix: prefix || undefined });
+      const warnings = [added.jwks_error, ...added.warnings].filter(Boolean);
+      return [`Issuer ${name} added.`, ...warnings].join(' Warning: ');
     },
   });
 }
@@ -103,7 +105,7 @@ export function removeIssuer(store, { name }) {
 export function lockUser(store) {
   confirm(store, {
     title: 'Lock out user',
-    fields: [field('user', 'User', { required: true, maxlength: 255, pattern: SEGMENT, help: 'The node owner, as specified in the “sub” claim of the user’s passes (JWTs).' })],
+    fields: [field('user', 'User', { required: true, maxlength: 255, pattern: SEGMENT, help: 'The node owner as shown on the Nodes page, including the issuer’s owner prefix.' })],
     effects: (/** @type {Fields} */ { user }) => [
       'This user’s nodes will be disconnected and blocked from joining, and the user’s relay credentials will stop working.',
       user && !store.isCut('nodes') && `Nodes currently online: ${names(store.present().filter((node) => node.owner === user)) || 'none'}.`,

@@ -1,9 +1,9 @@
 // Changes to nodes: approving, denying, renaming and replacing one, removing it, locking out a lost machine, and lifting a removal.
 
 import { all, change, seg, unlessGone } from '../api.js';
-import { confirm, field, flag, listed, notify } from '../dialog.js';
+import { confirm, field, flag, notify } from '../dialog.js';
 import { h, isolated, sentence } from '../dom.js';
-import { names } from '../parts.js';
+import { names, parseTags, tagsText } from '../parts.js';
 import { tokenName, tokenPath } from './tokens.js';
 
 const removeNode = (store, { id }) => change('DELETE', `${store.base()}/nodes/${seg(id)}`);
@@ -51,12 +51,12 @@ export function deny(store, one) {
 function setAttributes(store, node) {
   confirm(store, {
     title: `Edit owner and tags for ${isolated(node.name)}`,
-    fields: [field('owner', 'Owner', { maxlength: 255, value: node.owner }), field('tags', 'Tags', { value: node.tags?.join(', '), help: 'Separate multiple tags with commas.' })],
+    fields: [field('owner', 'Owner', { maxlength: 255, value: node.owner }), field('tags', 'Tags', { value: tagsText(node.tags), help: 'Separate multiple tags with commas.' })],
     effects: () => ['The change takes effect immediately. Connections that the access rules no longer allow will be closed.'],
-    command: ({ owner, tags }) => ['nodes', 'set', node.name, '--clear', flag('owner', owner), flag('tag', listed(tags).join())],
+    command: ({ owner, tags }) => ['nodes', 'set', node.name, '--clear', flag('owner', owner), flag('tag', tagsText(parseTags(tags), ','))],
     verb: 'Save',
     async run({ owner, tags }) {
-      await change('PUT', `${store.base()}/nodes/${seg(node.id)}/attributes`, { owner: owner || undefined, tags: listed(tags) });
+      await change('PUT', `${store.base()}/nodes/${seg(node.id)}/attributes`, { owner: owner || undefined, tags: parseTags(tags) });
       return `Updated the owner and tags of ${isolated(node.name)}.`;
     },
   });

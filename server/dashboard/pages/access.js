@@ -2,7 +2,7 @@
 // Who may reach whom: the cluster's access rules, the issuers of passes, and the users who are locked out.
 
 import { addIssuer, isSegment, lockUser, removeIssuer, unlockUser } from '../actions/access.js';
-import { all, get, unlessGone } from '../api.js';
+import { all, get, getWithComments, unlessGone } from '../api.js';
 import { action, field } from '../dialog.js';
 import { ago, card, count, h, isolated, set } from '../dom.js';
 import { actionColumn, asking, atHomeOnly, head, withActions } from '../parts.js';
@@ -38,7 +38,7 @@ export function access(store) {
   ], 'No users are locked out.');
   const end = asking(store, notes, async (/** @type {AbortSignal} */ signal) => {
     const base = store.base();
-    const [stored, found, locked] = await Promise.all([get(`${base}/rules`, signal).catch(unlessGone), get(`${base}/issuers`, signal), all(`${base}/lockouts`, signal, MAX_LOCKOUTS)]);
+    const [stored, found, locked] = await Promise.all([getWithComments(`${base}/rules`, signal).catch(unlessGone), get(`${base}/issuers`, signal), all(`${base}/lockouts`, signal, MAX_LOCKOUTS)]);
     known = found.items;
     rules.show(stored);
     issuers.show(known);

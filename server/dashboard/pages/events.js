@@ -1,8 +1,10 @@
 // Events in words: the page of all, and the short log of other pages.
 
 import { clock, count, h, kind, ms, path, reachability, state } from '../dom.js';
-import { filter, head, moment, nodeLink, pairLink, saving, some } from '../parts.js';
+import { filter, head, moment, nodeLink, pairLink, roomLink, saving, some } from '../parts.js';
 import { table } from '../table.js';
+
+const ROOM_EXITS = { removed: 'was removed from', closed: 'was removed from', denied: 'lost access to' };
 
 /** An event in words. A `brief` one leaves out a node's class and evidence. */
 function describe(store, { type, data, cluster }, brief) {
@@ -16,6 +18,9 @@ function describe(store, { type, data, cluster }, brief) {
     case 'node:approval': return [h('b', {}, data.name), data.status === 'pending' ? ' is waiting for approval' : ` was ${data.status}`];
     case 'node:rename': return [h('b', {}, data.former), ' was renamed to ', nodeLink(store, data.node, data.name)];
     case 'node:class': return ['Reachability of ', node, `: ${reachability(data)}`, !brief && [' (class: ', kind(data.class), `, evidence: ${data.evidence})`]];
+    case 'room:join': return [node, ' entered room ', roomLink(data.room)];
+    case 'room:leave': return [node, ` ${ROOM_EXITS[data.cause] ?? 'left'} room `, roomLink(data.room)];
+    case 'room:close': return ['Room ', roomLink(data.room), ' was closed'];
     case 'path:change': {
       const [a, b] = data.nodes;
       return [nodeLink(store, a), ' and ', nodeLink(store, b), ': ', pairLink(a, b, path(data.path)), typeof data.rtt_ms === 'number' && `, ${ms(data.rtt_ms)}`];
@@ -30,7 +35,7 @@ function describe(store, { type, data, cluster }, brief) {
 }
 
 /** An event's content without its measurements. */
-const gist = ({ type, data }, brief) => [type, data.node ?? data.nodes ?? data.name, data.peer, data.status, data.reason, !brief && data.class, data.reachability, data.path, data.graceful, data.former].join(' ');
+const gist = ({ type, data }, brief) => [type, data.node ?? data.nodes ?? data.name, data.peer, data.status, data.reason, !brief && data.class, data.reachability, data.path, data.graceful, data.former, data.room, data.cause].join(' ');
 
 /** The latest events. One that says the same as a later one is only counted, so that a node that comes and goes hides nothing else. */
 export function log(store, events, size, { brief } = {}) {
@@ -41,7 +46,7 @@ export function log(store, events, size, { brief } = {}) {
 
 export function events(store) {
   const wanted = h('select', { onchange: () => show() }, [
-    ['', 'All events'], ['node:', 'Node events'], ['path:', 'Path events'], ['seed:', 'Seed events'], ['cluster:', 'Cluster events'],
+    ['', 'All events'], ['node:', 'Node events'], ['room:', 'Room events'], ['path:', 'Path events'], ['seed:', 'Seed events'], ['cluster:', 'Cluster events'],
   ].map(([value, words]) => h('option', { value }, words)));
   const found = filter('Search', () => show());
   const total = h('p', { class: 'soft push', role: 'status' });
@@ -55,7 +60,7 @@ export function events(store) {
   /** An event as plain text. */
   const words = (event) => h('p', {}, describe(store, event)).textContent;
   function show() {
-    const fitting = store.events.filter((event) => event.type.startsWith(wanted.value) && (!found.isSet() || found.fits(event.type, words(event), event.data.node)));
+    const fitting = store.events.filter((event) => event.type.startsWith(wanted.value) && (!found.isSet() || found.fits(event.type, words(event), event.data.node, event.data.owner)));
     total.textContent = some(fitting, store.events, 'event');
     list.show(fitting);
   }

@@ -4,7 +4,7 @@ import { changesOf } from '../actions/nodes.js';
 import { get, seg } from '../api.js';
 import { action } from '../dialog.js';
 import { ago, capitalized, card, facts, h, isolated, kind, ms, path, reachability, set, span } from '../dom.js';
-import { asking, head, nodeLink, pairLink, presence, refusal, withActions, yes } from '../parts.js';
+import { asking, head, nodeLink, pairLink, presence, refusal, withActions, yes, tagsText } from '../parts.js';
 import { table } from '../table.js';
 import { log } from './events.js';
 import { offers } from './nodes.js';
@@ -80,7 +80,7 @@ export function node(store, [id]) {
     set(profile, facts([
       ['Node ID', h('code', {}, known.id)], ['Operating system', known.system ?? 'Unknown'], ['Version', known.version], ['Capabilities', known.capabilities.join(', ') || 'None'],
       ['Data center', known.datacenter ?? '–'], ['Rack', known.rack ?? '–'], ['Ephemeral', yes(known.ephemeral)],
-      known.owner && ['Owner', h('bdi', {}, known.owner)], known.tags?.length && ['Tags', known.tags.join(', ')], known.issuer && ['Pass issuer', known.issuer],
+      known.owner && ['Owner', h('bdi', {}, known.owner)], known.tags?.length && ['Tags', h('bdi', {}, tagsText(known.tags))], known.issuer && ['Pass issuer', known.issuer],
       ['First seen', ago(known.first_seen_unix_ms, store.skew)],
       ...Object.entries(known.metadata).map(([name, value]) => [h('code', {}, name), value]),
     ]));

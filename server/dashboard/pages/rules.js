@@ -18,7 +18,7 @@ const drafts = new Map();
 
 /**
  * The card, and `show`, which takes the server's rules or `null`. It leaves an edited text alone.
- * @type {(store: Store) => { element: HTMLElement, show: (rules: Rules | null) => void }}
+ * @type {(store: Store) => { element: HTMLElement, show: (rules: string | null) => void }}
  */
 export function rulesEditor(store) {
   const draft = (store.mayChange() && drafts.get(store.cluster.name)) || { base: '', text: '' };
@@ -34,9 +34,9 @@ export function rulesEditor(store) {
     input.value = draft.text = draft.base = stored;
     set(verdict);
   }
-  /** @type {(rules: Rules | null) => void} */
+  /** @type {(rules: string | null) => void} */
   function show(rules) {
-    stored = format(rules ?? EXAMPLE);
+    stored = rules ? editable(rules) : format(EXAMPLE);
     if (draft.text === draft.base && draft.base !== stored) reset();
     about.textContent = rules ? 'Anything that these rules do not allow is denied.' : `This cluster has no access rules, so all nodes can connect to each other.${remove ? ' The rules below take effect only if you save them.' : ''}`;
     body.hidden = !rules && !remove;
@@ -57,10 +57,32 @@ export function rulesEditor(store) {
   }
   async function save() {
     const checked = await check();
-    if (checked) saveRules(store, checked, draft.base !== stored, (rules) => { show(rules); reset(); });
+    if (!checked) return;
+
+    const { text } = draft;
+    saveRules(store, { text, count: checked.rules.length }, draft.base !== stored, (rules) => {
+      show(isJson(text) ? JSON.stringify(rules) : text);
+      reset();
+    });
   }
   return { element: card('Access rules', about, body), show };
 }
+
+/** @type {(text: string) => boolean} */
+function isJson(text) {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Text with comments keeps its layout. A text area always uses line feeds.
+ * @type {(text: string) => string}
+ */
+const editable = (text) => (isJson(text) ? format(JSON.parse(text)) : text.replace(/\r\n?/g, '\n'));
 
 /**
  * JSON with one line for each rule and test.
@@ -87,7 +109,8 @@ function locate(text, message) {
   // An index for each open array, and a key for each open object: `null` until it is read.
   /** @type {(string | number | null)[]} */
   const path = [];
-  for (const { 0: token, index } of text.matchAll(/"(?:[^"\\]|\\.)*"|[{}[\],]/g)) {
+  for (const { 0: token, index } of text.matchAll(/"(?:[^"\\]|\\.)*"|\/\/.*|\/\*[^]*?\*\/|[{}[\],]/g)) {
+    if (token.startsWith('/')) continue;
     const last = path.length - 1;
     if (token === '}' || token === ']') path.pop();
     else if (token === ',') path[last] = typeof path[last] === 'number' ? path[last] + 1 : null;

@@ -17,6 +17,7 @@ mod operator;
 mod private_to_public;
 mod publishing;
 mod rendering;
+mod rooms;
 mod scale;
 
 use std::path::PathBuf;

@@ -77,6 +77,7 @@ files! {
     "/dashboard/actions/logs.js" = "actions/logs.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/nodes.js" = "actions/nodes.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/publishing.js" = "actions/publishing.js", SCRIPT, REVALIDATE;
+    "/dashboard/actions/rooms.js" = "actions/rooms.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/seeds.js" = "actions/seeds.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/tokens.js" = "actions/tokens.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/access.js" = "pages/access.js", SCRIPT, REVALIDATE;
@@ -93,6 +94,7 @@ files! {
     "/dashboard/pages/paths.js" = "pages/paths.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/published.js" = "pages/published.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/relay.js" = "pages/relay.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/rooms.js" = "pages/rooms.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/rules.js" = "pages/rules.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/servers.js" = "pages/servers.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/tokens.js" = "pages/tokens.js", SCRIPT, REVALIDATE;

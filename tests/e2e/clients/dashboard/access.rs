@@ -4,7 +4,7 @@ use super::operator::{CLUSTER, Operator};
 use super::{has_browser, server, up};
 
 const KEY: &str = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA0WLqf0R5dt7evEVfEJ4ANWq91wlL0TbxltV9TrJYi/0=\n-----END PUBLIC KEY-----\n";
-const RULES: &str = r#"{"rules": [
+const RULES: &str = r#"{"rules": [ // "Ann", {only}
     {"name": "backups", "from": ["owner:ann"], "to": ["tag:db", "nas"], "allow": ["connect"]}]}"#;
 const EDITOR: &str = "document.querySelector('main textarea')";
 
@@ -62,6 +62,12 @@ fn edit_rules(admin: &mut Operator<'_>) {
     admin.click("Save");
     admin.is_told("Access rules saved.", &["rules.put default"]);
     assert_eq!(admin.get(&format!("{CLUSTER}/rules"))["rules"][0]["to"][1], "name:nas");
+
+    // A new editor loads the comment from the server.
+    admin.click("Nodes");
+    admin.sees("main", "laptop owner:ann");
+    admin.click("Access");
+    admin.page.until(&format!("{EDITOR}.checkVisibility() && {EDITOR}.value.includes('only')"));
 }
 
 fn change_issuers_and_users(admin: &mut Operator<'_>) {
