@@ -1,5 +1,7 @@
 //! Manages access rules, node owners and node tags.
 
+mod older_syntax;
+
 use std::sync::Arc;
 
 use meetpoint_proto::NodeId;
@@ -54,10 +56,21 @@ impl Service {
 
     /// Refuses a restriction while a server that would ignore it may become the leader.
     pub(crate) async fn require_upgraded_servers(&self) -> Result<(), ServiceError> {
-        if self.store.is_replicated() && older_schema::common_schema(&self.store).await? < ENFORCING_SCHEMA {
+        self.require_schema(ENFORCING_SCHEMA).await
+    }
+
+    /// Fails if any server may have a data format older than `schema`.
+    pub(super) async fn require_schema(&self, schema: i64) -> Result<(), ServiceError> {
+        if self.store.is_replicated() && older_schema::common_schema(&self.store).await? < schema {
             return Err(ServiceError::OlderServers);
         }
         Ok(())
+    }
+
+    /// Returns a cluster's rules as they were submitted, if they had comments or trailing commas.
+    pub(crate) async fn rules_source(&self, cluster: &str) -> Result<Option<String>, ServiceError> {
+        let cluster = self.cluster(cluster)?.id;
+        Ok(self.store.timed(rules::source(self.store.reads(), cluster)).await?)
     }
 
     /// Replaces a cluster's rules.
@@ -67,13 +80,15 @@ impl Service {
         actor: Actor,
         cluster: &str,
         new: Rules,
+        source: Option<String>,
     ) -> Result<(), ServiceError> {
         let cluster = self.cluster(cluster)?;
+        older_syntax::check(&self.store, new.document()).await?;
         self.require_upgraded_servers().await?;
         let work = self.store.write(move |tx| {
             Box::pin(async move {
                 let document = new.document();
-                if !rules::put(tx, cluster.id, document).await? {
+                if !rules::put(tx, cluster.id, document, source).await? {
                     return Ok(());
                 }
                 let detail = json!({ "rules": document.rules.len(), "tests": document.tests.len() });

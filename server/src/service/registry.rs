@@ -34,16 +34,17 @@ impl Service {
         Ok(self.store.timed(nodes::page(self.store.reads(), cluster, after, limit)).await?)
     }
 
-    /// A page of the nodes that match a text.
+    /// A page of the nodes that match a text, optionally only those of one owner.
     pub(crate) async fn search_nodes(
         &self,
         cluster: &str,
         text: &str,
+        owner: Option<&str>,
         after: Option<NodeId>,
         limit: u32,
     ) -> Result<Page<NodeRow>, ServiceError> {
         let cluster = self.cluster(cluster)?.id;
-        Ok(self.store.timed(nodes::search(self.store.reads(), cluster, text, after, limit)).await?)
+        Ok(self.store.timed(nodes::search(self.store.reads(), cluster, text, owner, after, limit)).await?)
     }
 
     /// One node.

@@ -125,14 +125,15 @@ pub(crate) async fn put_token(
     Ok(())
 }
 
-/// The nodes of an owner. This scans the cluster's rows, because an index would slow down every join.
+/// The nodes of an owner.
 pub(crate) async fn nodes_of(
     db: &mut SqliteConnection,
     cluster: ClusterId,
     owner: &str,
 ) -> Result<Vec<NodeId>, StoreError> {
-    let sql = "SELECT node_id FROM node_attestations
-               WHERE cluster_id = ? AND json_valid(attestation) AND attestation ->> '$.attributes.owner' = ?";
+    let sql = "SELECT node_id FROM node_attestations INDEXED BY node_attestations_by_owner
+               WHERE cluster_id = ? AND json_valid(attestation)
+               AND json_extract(attestation, '$.attributes.owner') = ?";
     let ids: Vec<Vec<u8>> = sqlx::query_scalar(sql).bind(cluster.0).bind(owner).fetch_all(db).await?;
     Ok(ids.iter().filter_map(|id| node_id(id)).collect())
 }

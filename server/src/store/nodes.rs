@@ -535,7 +535,8 @@ pub(crate) async fn rename(
     node: &NodeRow,
     name: &NodeName,
 ) -> Result<(), StoreError> {
-    let change = NodeChange::Renamed { name: name.clone(), former: node.name.clone() };
+    let owner = super::attestations::find(&mut **tx, cluster, node.id.as_bytes()).await?.attributes.owner;
+    let change = NodeChange::Renamed { name: name.clone(), former: node.name.clone(), owner };
     tx.mark_changed(Change::Registration(Some(node.id)));
     tx.mark_changed(Change::Node(cluster, node.id, change));
     let (id, name) = (node.id.as_bytes().as_slice(), name.as_str());

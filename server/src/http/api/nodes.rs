@@ -281,14 +281,14 @@ pub(crate) async fn list(
     _: Reader,
     State(app): State<App>,
     Path(cluster): Path<String>,
-    Query(ListQuery { search, limit, after }): Query<ListQuery>,
+    Query(ListQuery { search, owner, limit, after }): Query<ListQuery>,
 ) -> Result<Json<NodePage>, Problem> {
     let (after, limit) = PageQuery::<NodeId>::new(limit, after).parse::<NodeId>()?;
-    let filter = SearchQuery { search };
+    let filter = SearchQuery { search, owner };
     let name = app.service.cluster(&cluster)?.name.clone();
-    let Page { items: rows, next } = match filter.search {
-        Some(text) => app.service.search_nodes(&cluster, &text, after, limit).await?,
-        None => app.service.nodes(&cluster, after, limit).await?,
+    let Page { items: rows, next } = match (filter.search.as_deref(), filter.owner.as_deref()) {
+        (None, None) => app.service.nodes(&cluster, after, limit).await?,
+        (text, owner) => app.service.search_nodes(&cluster, text.unwrap_or(""), owner, after, limit).await?,
     };
     let ids: Vec<NodeId> = rows.iter().map(|row| row.id).collect();
     let keys: Vec<&[u8]> = rows.iter().map(|row| row.id.as_bytes().as_slice()).collect();

@@ -58,7 +58,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Body<T> {
 }
 
 /// JSON is UTF-8 without a byte order mark (RFC 8259, section 8.1), but files that people write may differ.
-fn as_utf8(bytes: Bytes) -> Bytes {
+pub(crate) fn as_utf8(bytes: Bytes) -> Bytes {
     match text::decode(&bytes) {
         Ok(Cow::Owned(text)) => text.into(),
         Ok(Cow::Borrowed(text)) => bytes.slice_ref(text.as_bytes()),

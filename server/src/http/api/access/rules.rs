@@ -1,22 +1,26 @@
 //! Endpoints for managing a cluster's access rules and for checking which rules apply between two
 //! nodes.
 
+mod body;
 mod query;
 mod schema;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
 use meetpoint_broker::Broker;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::access::{Allowed, Document, Rules, Subject};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use self::body::{JSONC, RulesBody, lists_jsonc};
 use self::query::{PairQuery, PutQuery};
 use self::schema::AccessRules;
 use crate::http::App;
-use crate::http::middleware::extract::{Admin, Body, Path, Query, Reader};
+use crate::http::middleware::extract::{Admin, Path, Query, Reader};
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::ServiceError;
 use crate::util::clock::UnixMs;
@@ -25,6 +29,9 @@ use crate::util::clock::UnixMs;
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
 
 /// Get the access rules
+///
+/// The response is standard JSON by default. If the rules contain comments, send
+/// `Accept: application/jsonc` to get the text as it was submitted.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/rules", tag = "access", operation_id = "get_rules", security(("viewer" = []), ("admin" = [])),
     responses(
@@ -35,9 +42,16 @@ pub(crate) async fn get(
     _: Reader,
     State(app): State<App>,
     Path(cluster): Path<String>,
-) -> Result<Json<Document>, Problem> {
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
     app.service.cluster(&cluster)?;
-    Ok(Json(app.service.rules(&cluster).ok_or(ServiceError::NoRules)?.document().clone()))
+    if lists_jsonc(&headers, &ACCEPT)
+        && let Some(source) = app.service.rules_source(&cluster).await?
+    {
+        return Ok(([(CONTENT_TYPE, JSONC)], source).into_response());
+    }
+
+    Ok(Json(app.service.rules(&cluster).ok_or(ServiceError::NoRules)?.document()).into_response())
 }
 
 /// Replace the access rules
@@ -45,6 +59,8 @@ pub(crate) async fn get(
 /// If the document is invalid or one of its tests fails, the request is rejected and the error's
 /// `detail` points to the location of the problem. Existing connections that the new rules do not
 /// allow are closed.
+///
+/// The document may contain `//` comments, `/* */` comments and trailing commas.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/rules", tag = "access", operation_id = "put_rules", security(("admin" = [])),
     params(PutQuery),
@@ -58,7 +74,7 @@ pub(crate) async fn put(
     State(app): State<App>,
     Path(cluster): Path<String>,
     Query(PutQuery { dry_run }): Query<PutQuery>,
-    Body(document): Body<Document>,
+    RulesBody { document, source }: RulesBody,
 ) -> Result<Json<Document>, Problem> {
     app.service.cluster(&cluster)?;
     let rules = tokio::task::spawn_blocking(move || Rules::new(document))
@@ -67,7 +83,7 @@ pub(crate) async fn put(
         .map_err(|error| Problem::new(ProblemCode::Invalid, error.to_string()))?;
     let document = rules.document().clone();
     if dry_run != Some(true) {
-        app.service.put_rules(UnixMs::now(), actor, &cluster, rules).await?;
+        app.service.put_rules(UnixMs::now(), actor, &cluster, rules, source).await?;
     }
     Ok(Json(document))
 }

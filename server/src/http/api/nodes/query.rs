@@ -23,6 +23,8 @@ pub(crate) struct SearchQuery {
     /// version or observed address contains the text (case-insensitive), or if its ID or join token
     /// ID equals the text.
     pub(crate) search: Option<String>,
+    /// Return only the nodes of this owner. The comparison is exact and case-sensitive.
+    pub(crate) owner: Option<String>,
 }
 
 /// A [`SearchQuery`] and the page asked for.
@@ -30,6 +32,7 @@ pub(crate) struct SearchQuery {
 #[serde(deny_unknown_fields)]
 pub(crate) struct ListQuery {
     pub(crate) search: Option<String>,
+    pub(crate) owner: Option<String>,
     pub(crate) limit: Option<u32>,
     pub(crate) after: Option<String>,
 }

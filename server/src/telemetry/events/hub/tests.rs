@@ -15,7 +15,7 @@ fn node(number: u8) -> NodeId {
 }
 
 fn leave(number: u8) -> Event {
-    Event::NodeLeave { node: node(number), graceful: true }
+    Event::NodeLeave { node: node(number), owner: None, graceful: true }
 }
 
 /// Publishes `count` events in the cluster `default`.
@@ -145,8 +145,13 @@ fn a_stream_begins_with_the_newest_events_that_are_asked_for() {
     let hub = Hub::new();
     let leaves = || Filter { kinds: BTreeSet::from([Kind::NodeLeave]), cluster: None };
     assert_eq!(told(&mut hub.subscribe_to_last(5, Filter::default())), [""; 0]);
-    hub.publish(&cluster("default"), Sender::Server, &Event::NodeLeave { node: node(1), graceful: true });
-    let status = Event::NodeStatus { node: node(1), status: "introduced", peer: None, reason: None };
+    hub.publish(
+        &cluster("default"),
+        Sender::Server,
+        &Event::NodeLeave { node: node(1), owner: None, graceful: true },
+    );
+    let status =
+        Event::NodeStatus { node: node(1), owner: None, status: "introduced", peer: None, reason: None };
     hub.publish(&cluster("default"), Sender::Server, &status);
     hub.publish(&cluster("default"), Sender::Server, &status);
     let check = |count: usize, filter: Filter, expect: &[&str]| {
@@ -240,7 +245,8 @@ async fn ping_carries_the_last_delivered_position() {
 #[test]
 fn a_flood_of_statuses_does_not_push_out_the_rest() {
     let hub = Hub::new();
-    let status = Event::NodeStatus { node: node(1), status: "introduced", peer: None, reason: None };
+    let status =
+        Event::NodeStatus { node: node(1), owner: None, status: "introduced", peer: None, reason: None };
     publish(&hub, 1);
     for _ in 0..MAX_RING_EVENTS {
         hub.publish(&cluster("default"), Sender::Server, &status);

@@ -30,8 +30,9 @@ struct AccessRule {
     /// `name:NAME`.
     #[schema(min_items = 1, max_items = 64)]
     from: Vec<String>,
-    /// Selectors for the target peers. Accepts the same values as `from`, plus `same-owner` and
-    /// `same-room`. Omit this field to allow actions on the server instead of on peers.
+    /// Selectors for the target peers. Accepts the same values as `from`, plus `same-owner`,
+    /// `same-room` and `same-tag:PREFIX`. Omit this field to allow actions on the server instead of
+    /// on peers.
     #[schema(min_items = 1, max_items = 64)]
     to: Option<Vec<String>>,
     /// The allowed actions. A trailing `*` matches any suffix.
