@@ -17,6 +17,7 @@ mod duration;
 mod heading;
 mod identity;
 mod invite;
+mod issuers;
 mod join;
 mod leases;
 mod local;
@@ -25,11 +26,14 @@ mod node;
 mod notifications;
 mod offer;
 mod operator;
+mod pass_source;
+mod passes;
 #[cfg(feature = "reach")]
 mod publish;
 #[cfg(feature = "reach")]
 mod reach;
 mod relay;
+mod rooms;
 mod scoped_tokens;
 mod seeds;
 mod serve;
@@ -41,9 +45,7 @@ mod watch;
 use crate::log::LogFormat;
 #[cfg(not(feature = "reach"))]
 pub(crate) use absent::*;
-pub(crate) use access::{
-    IssuersArgs, IssuersCommand, LockoutsArgs, LockoutsCommand, RulesArgs, RulesCommand,
-};
+pub(crate) use access::{LockoutsArgs, LockoutsCommand, RulesArgs, RulesCommand};
 pub(crate) use attributes::AttributeArgs;
 pub(crate) use backup::{BackupArgs, BundleArgs, RestoreArgs};
 pub(crate) use ca::{CaArgs, CaCommand};
@@ -60,6 +62,7 @@ pub(crate) use identity::{
     TokensArgs, TokensCommand,
 };
 pub(crate) use invite::InviteArgs;
+pub(crate) use issuers::{AddIssuerArgs, IssuersArgs, IssuersCommand};
 pub(crate) use join::{CredentialArgs, JoinArgs, LoginArgs};
 pub(crate) use leases::{LeasesArgs, LeasesCommand};
 pub(crate) use local::{DemoArgs, NetcheckArgs};
@@ -73,6 +76,8 @@ pub(crate) use offer::{Address, Network, Offer};
 pub(crate) use operator::{
     AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, NodesCommand, ServerArgs, StatusArgs,
 };
+pub(crate) use pass_source::{NODE_ID_VARIABLE, NodeIdArgs, PassSourceArgs, SignArgs};
+pub(crate) use passes::{CheckPassArgs, PassesArgs, PassesCommand};
 #[cfg(feature = "reach")]
 pub(crate) use publish::{
     LinkArgs, PublishOption, Published, PublishedWith, PublishingArgs, PublishingCommand,
@@ -85,6 +90,7 @@ pub(crate) use reach::{
 pub(crate) use relay::{
     QuotasCommand, RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand,
 };
+pub(crate) use rooms::{RoomsArgs, RoomsCommand};
 pub(crate) use scoped_tokens::{ScopedTokensArgs, ScopedTokensCommand};
 pub(crate) use seeds::{InvitedSeed, PlacementArgs, SeedChangeArgs, SeedCommand, SeedsArgs, SeedsCommand};
 pub(crate) use serve::{AnnounceArgs, AnnounceBy, ServeCommand};
@@ -195,8 +201,12 @@ pub(crate) enum Command {
     ApiTokens(ScopedTokensArgs),
     /// Manage the issuers trusted to sign passes (JWTs).
     Issuers(IssuersArgs),
+    /// Check passes (JWTs), or sign one for development.
+    Passes(PassesArgs),
     /// Manage a cluster's access rules.
     Rules(RulesArgs),
+    /// List rooms, remove their members and close them.
+    Rooms(RoomsArgs),
     /// Lock and unlock users.
     Users(LockoutsArgs),
     /// Create, list and remove cluster secrets.

@@ -1,6 +1,7 @@
 //! Options that assign an owner and tags to a node.
 
 use clap::Args;
+use meetpoint_proto::access::{InvalidName, check_tag};
 use serde_json::{Value, json};
 
 /// The owner and tags that the server attests.
@@ -11,9 +12,24 @@ pub(crate) struct AttributeArgs {
     owner: Option<String>,
     /// Tag to assign to the node, for use in access rules.
     ///
-    /// Can be repeated.
-    #[arg(long = "tag", value_name = "TAG", value_delimiter = ',', value_parser = super::node::name)]
-    tags: Vec<String>,
+    /// Can be repeated, or be a comma-separated list. Write `\,` for a comma within a tag.
+    #[arg(long = "tag", value_name = "TAG", value_parser = TagList::parse)]
+    tags: Vec<TagList>,
+}
+
+/// The value of one `--tag` option.
+#[derive(Debug, Clone)]
+struct TagList(Vec<String>);
+
+impl TagList {
+    fn parse(text: &str) -> Result<Self, InvalidName> {
+        // An argument cannot contain NUL, so it can stand in for the escaped commas.
+        let text = text.replace(r"\,", "\0");
+        let tags: Vec<String> = text.split(',').map(|tag| tag.trim().replace('\0', ",")).collect();
+
+        tags.iter().try_for_each(|tag| check_tag(tag))?;
+        Ok(Self(tags))
+    }
 }
 
 impl AttributeArgs {
@@ -23,7 +39,7 @@ impl AttributeArgs {
             body["owner"] = json!(owner);
         }
         if !self.tags.is_empty() {
-            body["tags"] = json!(self.tags);
+            body["tags"] = self.tags.iter().flat_map(|list| list.0.clone()).collect();
         }
         body
     }

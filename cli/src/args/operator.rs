@@ -93,6 +93,9 @@ pub(crate) struct NodesArgs {
     /// The nodes are not revoked, but they need a join token or cluster secret to join again.
     #[arg(long, value_name = "DAYS", conflicts_with = "name")]
     pub(crate) forget_away: Option<NonZeroU16>,
+    /// List only the nodes of this user.
+    #[arg(long, value_name = "USER", conflicts_with_all = ["name", "forget_away"])]
+    pub(crate) owner: Option<String>,
     /// Name or ID of a node to show in detail.
     ///
     /// If omitted, all nodes are listed.

@@ -103,6 +103,14 @@ impl Client {
         self.call(Method::PUT, path, Some(body)).await
     }
 
+    /// Like `get`, but returns the unparsed body in the requested media type.
+    pub(crate) async fn get_text(&self, path: &str, accept: &str) -> Result<String, Failure> {
+        let response = self.open(Method::GET, path, &[("Accept", accept)], CALL_TIMEOUT).await?;
+        let response = tokio::time::timeout(CALL_TIMEOUT, response.collect(MAX_ANSWER_BYTES)).await;
+        let response = response.map_err(|_| self.late())?.map_err(|error| self.lost(error))?;
+        Ok(String::from_utf8_lossy(&response.body).into_owned())
+    }
+
     pub(crate) async fn delete(&self, path: &str) -> Result<(), Failure> {
         self.call(Method::DELETE, path, None).await.map(drop)
     }
@@ -146,6 +154,16 @@ impl Client {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Value, Failure> {
+        self.call_with_text(method, path, body.map(Value::to_string)).await
+    }
+
+    /// Like `call`, for a body that is already serialized.
+    pub(crate) async fn call_with_text(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<String>,
+    ) -> Result<Value, Failure> {
         let (status, value) = self.answer(method, path, body).await?;
         if status.is_success() { Ok(value) } else { Err(self.refused(status, &value)) }
     }
@@ -183,7 +201,7 @@ impl Client {
         &self,
         method: Method,
         path: &str,
-        body: Option<&Value>,
+        body: Option<String>,
     ) -> Result<(StatusCode, Value), Failure> {
         let answer = tokio::time::timeout(CALL_TIMEOUT, self.exchange(method, path, body)).await;
         let Response { status, body: bytes, .. } = answer.map_err(|_| self.late())??;
@@ -223,10 +241,10 @@ impl Client {
         Err(self.refused(status, &serde_json::from_slice(&body).unwrap_or(Value::Null)))
     }
 
-    async fn exchange(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Response, Failure> {
+    async fn exchange(&self, method: Method, path: &str, body: Option<String>) -> Result<Response, Failure> {
         let request = Request::new(method, self.server.authority(), path)
             .header("Content-Type", "application/json")
-            .body(body.map(Value::to_string).unwrap_or_default());
+            .body(body.unwrap_or_default());
         let response = self.send(request).await?.collect(MAX_ANSWER_BYTES).await;
         response
             .map_err(|error| Failure::failed(format!("the response was interrupted: {error}")).temporary())

@@ -54,9 +54,8 @@ pub(super) struct RemovedNodes {
 }
 
 impl Node {
-    /// The tags as `--tag` takes them, if there are any.
     pub(super) fn tags_text(&self) -> Option<String> {
-        (!self.tags.is_empty()).then(|| self.tags.join(","))
+        tags_text(&self.tags)
     }
 
     pub(super) fn state(&self) -> &'static str {
@@ -68,6 +67,12 @@ impl Node {
             (true, false) => "offline",
         }
     }
+}
+
+/// Formats tags as `--tag` takes them, if there are any.
+pub(super) fn tags_text(tags: &[String]) -> Option<String> {
+    let escaped: Vec<String> = tags.iter().map(|tag| tag.replace(',', r"\,")).collect();
+    (!escaped.is_empty()).then(|| escaped.join(","))
 }
 
 /// The reachability of a node or of its event, in words.

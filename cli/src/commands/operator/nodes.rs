@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use meetpoint_io::date;
 use meetpoint_io::http::Method;
+use meetpoint_proto::shown::printable;
 use meetpoint_proto::url::segment;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -47,6 +48,11 @@ pub(crate) async fn nodes(args: NodesArgs) -> Result<(), Failure> {
         });
     }
     let client = Client::new(&server, Access::Read)?;
+    if let Some(owner) = &args.owner {
+        let list = client.list(&format!("{path}/nodes?owner={}", segment(owner)), PAGE_SIZE).await?;
+        return show_answer(&server, &list, |nodes: Vec<Node>| node_text(&nodes));
+    }
+
     let list = client.list(&format!("{path}/nodes"), PAGE_SIZE).await?;
     if let Some(name) = &args.name {
         let nodes: Vec<Node> = parse(&list)?;
@@ -118,7 +124,7 @@ fn details_text(details: NodeDetails) -> String {
         ("join token", or_dash(node.join_token)),
     ];
     for (what, value) in [("owner", node.owner), ("tags", tags), ("issuer", details.issuer)] {
-        lines.extend(value.map(|value| (what, value)));
+        lines.extend(value.map(|value| (what, printable(&value))));
     }
     if node.presence.as_ref().is_some_and(|presence| presence.long_polling) {
         lines.push(("channel", "HTTP long polling (WebSockets to the server are blocked)".to_owned()));

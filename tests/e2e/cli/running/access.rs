@@ -1,6 +1,8 @@
 //! The operator's commands for rules, owners and tags, issuers, lock-outs, scoped tokens and the relay's limits.
 
 use meetpoint_lab::Process;
+use meetpoint_proto::NodeId;
+use meetpoint_test_support::passes;
 use serde_json::Value;
 
 use super::node::node;
@@ -80,6 +82,71 @@ fn explain_names_the_rule_for_an_owner_and_a_tag() {
 }
 
 #[test]
+fn comments_in_rules_are_preserved_and_do_not_shift_errors() {
+    let admin = Operator::new();
+    let text = format!("/* Who may\n reach whom */\n{} // end", RULES.replace("}]}", "},]}"));
+    admin.write("rules.json", &text);
+    admin.run("rules check rules.json", 0, "is valid");
+    admin.run("rules set rules.json", 0, "(1 rule,");
+    admin.run("rules show", 0, "},]} // end");
+    assert!(serde_json::from_str::<Value>(&admin.run("rules show --json", 0, "backups")).is_ok());
+
+    let wrong = text.replace("allow", "alow");
+    let (_, problem) =
+        admin.server.caller().call("PUT", "/v1/clusters/default/rules", &wrong).expect("a response");
+    assert!(problem.to_string().contains("line 4"), "{problem}");
+    admin.write("rules.json", &wrong);
+    admin.run("rules check rules.json", 1, "line 4");
+
+    admin.write("rules.json", RULES);
+    admin.run("rules set rules.json", 0, "(1 rule,");
+    assert!(!admin.run("rules show", 0, "backups").contains("//"));
+}
+
+#[test]
+fn nodes_are_selected_by_a_shared_group_and_listed_by_owner() {
+    let admin = Operator::new();
+    let _nodes = ["alice", "bob"].map(|name| node(&admin.server, name, &["--echo"]));
+    admin.run(r"nodes set alice --owner a+b@idp --tag org:acme,CN=x\,O=y", 0, r"tags CN=x\,O=y,org:acme");
+    admin.run("nodes set bob --owner ben --tag org:acme --tag /eng/küche", 0, "/eng/küche,org:acme");
+    assert!(!admin.run("nodes --owner a+b@idp", 0, "alice").contains("bob"));
+    assert_eq!(admin.run("nodes --owner be --json", 0, ""), "[]");
+
+    admin.write("rules.json", r#"{"rules": [{"from": ["*"], "to": ["same-tag:org:"], "allow": ["*"]}]}"#);
+    admin.run("rules set rules.json", 0, "(1 rule,");
+    admin.run("explain alice bob", 0, "rules[0] allows alice to reach bob");
+    admin.run("nodes set bob --tag org:other", 0, "org:other");
+    admin.run("explain alice bob", 0, "No rule allows alice to reach bob.");
+
+    admin.run("users lock ben", 0, "locked out");
+    expect_event(&admin, &["--json", "--types", "node:leave"], r#""owner":"ben""#);
+}
+
+fn expect_event(admin: &Operator, args: &[&str], part: &'static str) {
+    let mut command = admin.server.operate(&[&["events", "--follow", "--after", "0"], args].concat());
+    let mut events = Process::spawn("events", &mut command).expect("it starts");
+    events
+        .expect_line(part, STEP_TIMEOUT, |line: &str| line.contains(part).then_some(()))
+        .expect("the event");
+}
+
+#[test]
+fn rooms_are_listed_and_their_members_removed() {
+    let admin = Operator::new();
+    let _nodes = ["alice", "bob"].map(|name| node(&admin.server, name, &["--room=-a/b?ü"]));
+    expect_event(&admin, &[], r#"alice entered room "-a/b?ü""#);
+    expect_event(&admin, &[], "bob entered room");
+    admin.run("rooms", 0, "MEMBERS ROOM 2 -a/b?ü");
+    admin.run("rooms show -a/b?ü", 0, "alice");
+
+    admin.run("rooms remove -a/b?ü eve", 1, "has no node named eve");
+    admin.run("rooms remove -a/b?ü alice --reason spam", 0, "removed alice from");
+    admin.run("rooms close -a/b?ü", 0, "removed 1 member");
+    admin.run("rooms show -a/b?ü", 0, "has no members");
+    assert_eq!(admin.run("rooms list --json", 0, ""), "[]");
+}
+
+#[test]
 fn join_tokens_and_invitations_take_an_owner_and_tags() {
     let admin = Operator::new();
     admin.run("tokens create --tag db", 0, "mpj1");
@@ -121,6 +188,27 @@ fn an_issuer_is_added_by_its_public_key_only() {
     admin.run("issuers list", 0, "app backend meetpoint:default EdDSA");
     admin.run("issuers remove app", 0, "removed issuer app");
     admin.run("issuers remove app", 1, "unknown_issuer");
+}
+
+#[test]
+fn a_pass_is_checked_with_the_settings_of_its_issuer() {
+    let admin = Operator::new();
+    let issuer: Value = serde_json::from_str(&passes::issuer()).expect("JSON");
+    admin.write("key", &issuer["jwks"].to_string());
+    admin.write("pass", &passes::sign(NodeId::from_bytes([1; 32]), "ann", passes::HOUR));
+    admin.run("passes check pass", 1, "`iss`");
+
+    admin.run(
+        "issuers add backend --key key --owner-prefix app: --tags-claim rooms --name-claim -",
+        0,
+        "added",
+    );
+    admin.run("issuers list", 0, "app: tags=rooms,name=-");
+    admin.run("passes check pass", 0, "owner app:ann tags game-7");
+    admin.run(&format!("passes check pass --node {}", NodeId::from_bytes([2; 32])), 1, "`node`");
+
+    admin.run("users lock app:ann", 0, "locked out");
+    admin.run("passes check pass", 1, "locked out");
 }
 
 #[test]

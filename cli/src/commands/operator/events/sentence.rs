@@ -13,6 +13,7 @@ use super::super::answer::parse;
 use super::super::client::Client;
 use super::super::node::{Node, reachability_text};
 use super::super::or_dash;
+use super::super::rooms::label;
 use super::Event;
 
 /// Most names in the cache. Beyond that, it is cleared.
@@ -35,6 +36,12 @@ enum Known {
     NodeApproval { node: String, status: String },
     #[serde(rename = "node:rename")]
     NodeRename { node: String, former: String },
+    #[serde(rename = "room:join")]
+    RoomJoin { room: String, node: String },
+    #[serde(rename = "room:leave")]
+    RoomLeave { room: String, node: String, cause: String },
+    #[serde(rename = "room:close")]
+    RoomClose { room: String },
     #[serde(rename = "path:change")]
     PathChange { nodes: [String; 2], path: String, rtt_ms: Option<f64> },
     #[serde(rename = "path:end")]
@@ -131,6 +138,16 @@ fn sentence(event: &Event, names: &Names) -> String {
         }
         Known::NodeApproval { node, status } => format!("{} was {status}", names.of(&node)),
         Known::NodeRename { node, former } => format!("{former} was renamed to {}", names.of(&node)),
+        Known::RoomJoin { room, node } => format!("{} entered {}", names.of(&node), label(&room)),
+        Known::RoomLeave { room, node, cause } => {
+            let verb = match cause.as_str() {
+                "removed" | "closed" => "was removed from",
+                "denied" => "lost access to",
+                _ => "left",
+            };
+            format!("{} {verb} {}", names.of(&node), label(&room))
+        }
+        Known::RoomClose { room } => format!("{} was closed", label(&room)),
         Known::PathChange { nodes, path, rtt_ms } => {
             let rtt = rtt_ms.map(|ms| format!(" (RTT {ms:.0} ms)")).unwrap_or_default();
             let how = match path.as_str() {
@@ -193,6 +210,11 @@ mod tests {
                 "system:gap",
                 json!({ "from": 3, "to": 8, "reason": "expired" }),
                 "events 3 to 8 are missing: expired",
+            ),
+            (
+                "room:leave",
+                json!({ "node": "a1", "room": "a\u{202E} b", "cause": "removed" }),
+                "home was removed from room \"a\u{FFFD} b\"",
             ),
             ("block:new", json!({ "x": "\u{1b}" }), "block:new {\"x\":\"\\u001b\"}"),
         ] {
