@@ -4,6 +4,8 @@
 //! (*watches*) each pair of nodes that has a path, and reevaluates only those pairs when something
 //! changes.
 
+mod unknown_peers;
+
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Instant;
 
@@ -65,7 +67,8 @@ impl Broker {
             backlog.permits.remove(&peer);
         }
         if permit.is_some() || cluster.can_watch(presence, &peer, MAX_WATCHES) {
-            let watch = Watch { sent: Some(permit.map_or(0, hash)), introduced_at: Some(now) };
+            let watch =
+                Watch { sent: Some(permit.map_or(0, hash)), introduced_at: Some(now), ..Watch::default() };
             presence.access.watched.insert(peer, watch);
             cluster.access.watches.insert((peer, conn));
         }
@@ -88,6 +91,9 @@ impl Broker {
                 let watch = presence.access.watched.entry(peer).or_default();
                 watch.sent = watch.sent.and(Some(0));
                 cluster.access.watches.insert((peer, conn));
+                if !cluster.members.contains_key(&peer) {
+                    self.plan_peer_lookup(now, conn);
+                }
                 self.review_permit(now, conn, peer, false);
             } else {
                 self.deny(now, conn, peer);

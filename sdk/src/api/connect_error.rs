@@ -68,6 +68,8 @@ pub enum WaitingFor {
     Path,
     /// There is a path, but the QUIC handshake has not completed.
     Handshake,
+    /// There is no direct path yet, and this node's owner has exhausted the daily relay quota.
+    RelayQuota,
 }
 
 impl fmt::Display for WaitingFor {
@@ -89,6 +91,7 @@ impl fmt::Display for WaitingFor {
                 "the peer, which is listed as online but has not responded yet; finding a path can take \
                  up to 10 s, and a node can take up to 30 s to reconnect after its seed or server fails"
             }
+            Self::RelayQuota => "a direct path, because this user's daily relay quota is used up",
             Self::Handshake => "the peer to complete the handshake",
         })
     }

@@ -37,6 +37,8 @@ pub(super) enum RegistryResponse {
     /// A STUN credential for a member, issued after the cluster's effective network type changed to
     /// PUBLIC. `None` if the credential could not be issued.
     Credential(ConnId, Option<StunCredential>),
+    /// When the access of a member's offline peers expires.
+    Passes(ConnId, Result<Vec<(NodeId, Option<u64>)>, ServiceError>),
     /// The outcome of a lease change.
     Lease(Box<LeaseChange>, Result<LeaseChanged, ServiceError>),
 }
@@ -134,6 +136,14 @@ impl BrokerTask {
         });
     }
 
+    /// Looks up the passes of a member's offline peers.
+    pub(super) fn find_passes(&self, conn: ConnId, cluster: ClusterName, peers: Vec<NodeId>) {
+        let service = Arc::clone(&self.service);
+        self.spawn_request(async move {
+            RegistryResponse::Passes(conn, service.access_expiries(cluster.as_str(), peers).await)
+        });
+    }
+
     /// Asks the registry to apply a change to a lease.
     pub(super) fn change_lease(&self, change: Box<LeaseChange>) {
         let service = Arc::clone(&self.service);
@@ -183,6 +193,10 @@ impl BrokerTask {
                 Input::PassRefused { conn, refusal }
             }
             RegistryResponse::Credential(conn, credential) => Input::Credential { conn, credential },
+            RegistryResponse::Passes(conn, Ok(expiries)) => Input::PassesFound { conn, expiries },
+            RegistryResponse::Passes(conn, Err(error)) => {
+                return warn!(conn = conn.0, %error, "failed to look up the passes of offline peers; retrying");
+            }
             RegistryResponse::Lease(change, result) => {
                 let result = result.map_err(|error| {
                     let LeaseChange { cluster, name, .. } = &*change;
@@ -237,6 +251,9 @@ impl BrokerTask {
                 let code = error.code();
                 if matches!(code, Code::BadToken | Code::BadSecret | Code::BadPass) {
                     self.right_refused(node, source, &cluster, &error);
+                }
+                if has_pass && let ServiceError::NameTaken(name) = &error {
+                    self.broker.handle(Instant::now(), Input::NameFromPass { conn, name: name.clone() });
                 }
                 if matches!(error, ServiceError::TooManyNodes) {
                     warn!(%cluster, %node, %name, %error, "new node rejected");

@@ -268,15 +268,15 @@ impl AdmissionState {
         if self.holders.get(&request.node).is_some_and(|own| own.name == *name) {
             return Ok(Vec::new());
         }
-        let name = folded_name(name.as_str());
-        let first = (name.clone(), NodeId::from_bytes([0; NodeId::LEN]));
-        let namesakes = self.names.range(first..).take_while(|(other, _)| *other == name);
+        let folded = folded_name(name.as_str());
+        let first = (folded.clone(), NodeId::from_bytes([0; NodeId::LEN]));
+        let namesakes = self.names.range(first..).take_while(|(other, _)| *other == folded);
         let others: Vec<NodeId> = namesakes.map(|(_, id)| *id).filter(|id| *id != request.node).collect();
         let is_taken = |id: &NodeId| {
             request.name_holder == Some(*id) || self.holders.get(id).is_some_and(|other| !other.ephemeral)
         };
         if others.iter().any(is_taken) {
-            return Err(ServiceError::NameTaken);
+            return Err(ServiceError::NameTaken(name.clone()));
         }
         Ok(others)
     }

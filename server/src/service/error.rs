@@ -113,8 +113,8 @@ pub(crate) enum ServiceError {
     UnknownSecret,
     #[error("this cluster secret is already in use")]
     KnownSecret,
-    #[error("this name is already used by another node")]
-    NameTaken,
+    #[error("the name {0} is already used by another node")]
+    NameTaken(NodeName),
     #[error("the lease does not exist or is not currently held")]
     UnknownLease,
     #[error("the node no longer holds the lease")]
@@ -142,6 +142,11 @@ pub(crate) enum ServiceError {
     PassExpired { ago_s: u64 },
     #[error("failed to fetch the pass issuer's keys; run `meetpoint issuers list` for details")]
     KeysUnavailable,
+    #[error(
+        "the signature does not match any of the issuer's known keys; check the signing key, or if it \
+         is new, retry in {retry_s} s"
+    )]
+    UnknownKey { retry_s: u64 },
     #[error("this user has been locked out by the operator")]
     LockedOut,
     #[error("this user is not locked out")]
@@ -255,7 +260,7 @@ impl ServiceError {
             Self::BadSecret => (P::Invalid, Some(Code::BadSecret)),
             Self::UnknownSecret => (P::UnknownSecret, None),
             Self::KnownSecret => (P::KnownSecret, None),
-            Self::NameTaken => (P::NameTaken, Some(Code::NameTaken)),
+            Self::NameTaken(_) => (P::NameTaken, Some(Code::NameTaken)),
             Self::UnknownLease => (P::UnknownLease, None),
             Self::LeaseLost => (P::Invalid, Some(Code::LeaseLost)),
             Self::TooManyLeases => (P::Invalid, Some(Code::TooManyLeases)),
@@ -267,7 +272,7 @@ impl ServiceError {
             Self::PublicationInUse => (P::PublicationInUse, None),
             Self::BadPass(_) => (P::BadPass, Some(Code::BadPass)),
             Self::PassExpired { .. } => (P::BadPass, Some(Code::PassExpired)),
-            Self::KeysUnavailable => (P::Overloaded, Some(Code::ServerFull)),
+            Self::KeysUnavailable | Self::UnknownKey { .. } => (P::Overloaded, Some(Code::ServerFull)),
             Self::LockedOut => (P::LockedOut, Some(Code::LockedOut)),
             Self::UnknownLockout => (P::UnknownLockout, None),
             Self::UnknownIssuer => (P::UnknownIssuer, None),

@@ -13,7 +13,7 @@ use super::passes::claims::check_end;
 use super::{Service, ServiceError};
 use crate::store::attestations::{self, Attestation};
 use crate::store::clusters::ClusterId;
-use crate::store::lockouts;
+use crate::store::{LimitedRows, lockouts};
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
@@ -49,7 +49,7 @@ impl Service {
                 if !lockouts::insert(tx, cluster.id, &owner, now.0).await? {
                     return Ok(());
                 }
-                if lockouts::count(tx, cluster.id).await? > MAX_LOCKOUTS {
+                if tx.exceeds(LimitedRows::Lockouts(cluster.id), MAX_LOCKOUTS).await? {
                     return Err(ServiceError::TooMany("lockouts"));
                 }
                 record(tx, now, &actor, Action::UserLock, &target, json!({})).await
@@ -78,6 +78,19 @@ impl Service {
             })
         });
         work.await
+    }
+
+    /// Returns the Unix time in seconds at which each offline node's access expires, if it does.
+    ///
+    /// A node that is no longer registered may have had a pass if the cluster has issuers. It gets
+    /// the latest possible expiry, so that only the broker's grace period applies.
+    pub(crate) async fn access_expiries(
+        &self,
+        cluster: &str,
+        peers: Vec<NodeId>,
+    ) -> Result<Vec<(NodeId, Option<u64>)>, ServiceError> {
+        let cluster = self.cluster(cluster)?.id;
+        Ok(self.store.timed(lockouts::access_expiries(self.store.reads(), cluster, peers)).await?)
     }
 
     /// A node's attestation. Fails if its owner is locked out, or its pass has ended.

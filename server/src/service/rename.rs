@@ -35,7 +35,7 @@ impl Service {
                     return Err(ServiceError::NotRenamable);
                 }
                 if nodes::id_of(&mut **tx, cluster.id, &name).await?.is_some_and(|holder| holder != id) {
-                    return Err(ServiceError::NameTaken);
+                    return Err(ServiceError::NameTaken(name));
                 }
                 nodes::rename(tx, cluster.id, &node, &name).await?;
                 // A machine's own token has its name for a label, by which `meetpoint revocations add` finds it.

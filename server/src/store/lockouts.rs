@@ -1,5 +1,7 @@
 //! Stores lockouts, which block any node owned by a given user from joining.
 
+use data_encoding::HEXLOWER;
+use meetpoint_proto::NodeId;
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
@@ -35,11 +37,27 @@ pub(crate) async fn page(
     Ok(Page::of(rows, limit, |(owner, _)| owner.clone()))
 }
 
-pub(crate) async fn count(db: &mut SqliteConnection, cluster: ClusterId) -> Result<i64, StoreError> {
-    Ok(sqlx::query_scalar("SELECT count(*) FROM lockouts WHERE cluster_id = ?")
-        .bind(cluster.0)
-        .fetch_one(db)
-        .await?)
+/// Returns each node's pass expiry in Unix seconds. The result is 0 if its owner is locked out, and
+/// the largest integer for an unregistered node in a cluster with issuers.
+pub(crate) async fn access_expiries(
+    db: impl SqliteExecutor<'_>,
+    cluster: ClusterId,
+    nodes: Vec<NodeId>,
+) -> Result<Vec<(NodeId, Option<u64>)>, StoreError> {
+    let sql = "SELECT CASE
+            WHEN NOT EXISTS (SELECT 1 FROM nodes WHERE cluster_id = ?1 AND node_id = unhex(wanted.value))
+                THEN (SELECT ?3 FROM issuers WHERE cluster_id = ?1)
+            WHEN EXISTS (SELECT 1 FROM lockouts
+                WHERE cluster_id = ?1 AND owner = attestation ->> '$.attributes.owner') THEN 0
+            ELSE CAST(attestation ->> '$.pass.terms.until_unix_s' AS INTEGER) END
+        FROM json_each(?2) AS wanted LEFT JOIN node_attestations
+            ON cluster_id = ?1 AND node_id = unhex(wanted.value) AND json_valid(attestation)
+        ORDER BY wanted.key";
+    let ids = text_of(&nodes.iter().map(|id| HEXLOWER.encode(id.as_bytes())).collect::<Vec<_>>())?;
+
+    let times: Vec<Option<i64>> =
+        sqlx::query_scalar(sql).bind(cluster.0).bind(ids).bind(i64::MAX).fetch_all(db).await?;
+    Ok(nodes.into_iter().zip(times).map(|(node, time)| (node, time.map(i64::unsigned_abs))).collect())
 }
 
 /// Locks an owner out. False if the owner was locked out already.

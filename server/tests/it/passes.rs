@@ -36,10 +36,14 @@ pub(crate) fn jwks(signer: u8) -> Value {
 
 /// A node whose pass has this owner, and names it `phone` with its seed.
 fn user(seed: u8, owner: &str, signer: u8) -> Node {
+    named_user(seed, owner, signer, &format!("phone{seed}"))
+}
+
+fn named_user(seed: u8, owner: &str, signer: u8, name: &str) -> Node {
     let node = Node::new(seed, "chosen", &"not-shown-to-anybody".parse().unwrap());
     let header = json!({ "alg": "EdDSA", "kid": signer.to_string() });
     let claims = json!({
-        "iss": "app", "aud": "meetpoint:default", "sub": owner, "exp": 9_000_000_000_u64, "node": node.id(), "name": format!("phone{seed}")
+        "iss": "app", "aud": "meetpoint:default", "sub": owner, "exp": 9_000_000_000_u64, "node": node.id(), "name": name
     });
     let message = [header, claims].map(|part| BASE64URL_NOPAD.encode(part.to_string().as_bytes())).join(".");
     let signature = SigningKey::from_bytes(&[signer; 32]).sign(message.as_bytes());
@@ -171,5 +175,20 @@ async fn rules_are_checked_explained_and_kept() {
     assert!(Control::open(server.info.http).await.join(&database).await.unwrap().has_rules);
     call(Method::DELETE, &format!("{CLUSTER}/rules")).bearer(&admin).send(server.info.http).await;
     assert!(!Control::open(server.info.http).await.join(&phone).await.unwrap().has_rules);
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_device_with_a_new_key_takes_its_name_from_a_silent_session() {
+    let (server, _dir) = Running::fresh(&[]).await;
+    let http = server.info.http;
+    put(&server, "issuers/app", &json!({ "jwks": jwks(8) })).await;
+    let phone = |seed| named_user(seed, "ann", 8, "phone");
+
+    let _silent = phone(1).joins(http).await;
+    let responsive = phone(2).joins(http).await.lives();
+    assert_eq!(phone(3).is_refused(http).await, Code::NameTaken);
+
+    responsive.abort();
     server.stop().await.unwrap();
 }

@@ -100,6 +100,16 @@ pub enum Output {
         /// The node's present or last presence.
         presence: PresenceId,
     },
+    /// A member is connected to peers that this broker has never seen. Respond with
+    /// [`Input::PassesFound`], or the request is repeated.
+    FindPasses {
+        /// The member's connection.
+        conn: ConnId,
+        /// The member's cluster.
+        cluster: ClusterName,
+        /// The peers to look up in the registry.
+        peers: Vec<NodeId>,
+    },
     /// The cluster has become effectively PUBLIC or has other seeds, and this member needs a STUN credential: answer with
     /// [`Input::Credential`].
     Mint {
