@@ -21,6 +21,7 @@ use super::scoped_tokens::ScopedTokens;
 use super::{Cluster, Clusters, DEFAULT_CLUSTER, Foreign, ForeignClusters, ServiceError};
 use crate::store::clusters::ClusterId;
 use crate::store::relay::SecretRow;
+use crate::store::relay_limits::RestrictionUpdate;
 
 /// Home servers that can use this server's relay. Each one's secret costs an HMAC for every forged request.
 const MAX_LINK_SECRETS: usize = 8;
@@ -163,6 +164,10 @@ impl Cache {
 
     pub(super) fn relay_users(&self) -> Users {
         self.relay_keys.borrow().users.clone()
+    }
+
+    pub(super) fn update_relay_restrictions(&self, update: RestrictionUpdate) {
+        self.relay_keys.send_modify(|keys| update.apply(Arc::make_mut(&mut keys.restrictions)));
     }
 
     pub(super) fn set_relay_restrictions(&self, restrictions: Restrictions) {

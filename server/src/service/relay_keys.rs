@@ -11,7 +11,7 @@ use tracing::{error, info};
 use super::ServiceError;
 use crate::config::ServeConfig;
 use crate::store::relay::{self, SecretRow, UserRow};
-use crate::store::relay_limits;
+use crate::store::relay_limits::{self, RestrictionUpdate};
 use crate::util::random;
 
 /// An empty list of static users with the configured realm and username anonymity.
@@ -41,19 +41,27 @@ pub(crate) fn closed(users: Users) -> Result<RelayKeys, ServiceError> {
 }
 
 /// These keys with the secrets and users of a registry. A new registry has none yet.
+///
+/// If `changed_users` is given, the restrictions of all other users are taken from `keys`.
 pub(crate) async fn read(
     keys: &RelayKeys,
     registry: &mut SqliteConnection,
+    changed_users: Option<&[String]>,
 ) -> Result<RelayKeys, ServiceError> {
+    let mut restrictions = Arc::clone(&keys.restrictions);
+    if !relay_limits::exist(registry).await? {
+        restrictions = Arc::default();
+    } else if let Some(users) = changed_users {
+        RestrictionUpdate::read(registry, users).await?.apply(Arc::make_mut(&mut restrictions));
+    } else {
+        restrictions = Arc::new(relay_limits::restrictions(registry).await?);
+    }
+
     let (_, secrets) = sound_secrets(relay::secrets(&mut *registry).await?);
     if secrets.is_empty() {
-        return Ok(keys.clone());
+        return Ok(RelayKeys { restrictions, ..keys.clone() });
     }
-    let restrictions = if relay_limits::exist(registry).await? {
-        Arc::new(relay_limits::restrictions(registry).await?)
-    } else {
-        Arc::default()
-    };
+
     let users = relay::users(registry).await?;
     let users = keys.users.with(users.iter().filter_map(|row| user(row, keys.users.realm())).collect())?;
     Ok(RelayKeys { secrets: Secrets::new(secrets)?, users, restrictions })

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::audit::{Action, Actor, record};
 use super::{MAX_LIFETIME_S, Service, ServiceError};
 use crate::store::relay_usage::{self, UsageFilter, UsageRow};
-use crate::store::{Tx, relay_limits};
+use crate::store::{LimitedRows, Tx, relay_limits};
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
@@ -20,7 +20,7 @@ const RETENTION: Duration = Duration::from_secs(100 * 24 * 60 * 60);
 /// The oldest days are dropped early beyond this number of rows, which take some 50 MB.
 const MAX_ROWS: u32 = 1_000_000;
 /// Rows that one transaction adds or drops, so that joins do not wait long.
-const ROWS_PER_WRITE: u32 = 2_000;
+pub(super) const ROWS_PER_WRITE: u32 = 2_000;
 /// The most quotas, and the most revocations. Each server has the latter in memory.
 const MAX_LIMITS: i64 = 100_000;
 
@@ -93,7 +93,7 @@ impl Service {
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
                 relay_limits::set_quota(tx, now.0 / 1000, &user, bytes_per_day).await?;
-                check_room(tx, "quotas").await?;
+                check_room(tx, LimitedRows::RelayQuotas, "quotas").await?;
                 let detail = json!({ "bytes_per_day": bytes_per_day });
                 record(tx, now, &actor, Action::RelayQuotaSet, &user, detail).await
             })
@@ -114,7 +114,7 @@ impl Service {
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
                 relay_limits::revoke(tx, &user, now.0).await?;
-                check_room(tx, "revocations").await?;
+                check_room(tx, LimitedRows::RelayRevocations, "revocations").await?;
                 record(tx, now, &actor, Action::CredentialsRevoke, &user, json!({})).await
             })
         });
@@ -140,6 +140,6 @@ impl Service {
 }
 
 /// Fails, and so rolls the use case back, if it has added a row too many.
-async fn check_room(tx: &mut Tx, kind: &'static str) -> Result<(), ServiceError> {
-    if relay_limits::count(tx).await? > MAX_LIMITS { Err(ServiceError::RelayFull(kind)) } else { Ok(()) }
+async fn check_room(tx: &mut Tx, rows: LimitedRows, kind: &'static str) -> Result<(), ServiceError> {
+    if tx.exceeds(rows, MAX_LIMITS).await? { Err(ServiceError::RelayFull(kind)) } else { Ok(()) }
 }

@@ -104,6 +104,7 @@ mod restrictions;
 mod server;
 mod shared;
 mod stream_nonce;
+mod user_times;
 pub mod users;
 
 pub use auth::LoginFault;
@@ -118,7 +119,7 @@ pub use counters::{
 };
 pub use credentials::{Secret, SecretError, SecretId, Secrets};
 pub use failed_logins::{FailedLogin, FailedLogins};
-pub use holder::{Holder, is_node_user, node_presence, node_user};
+pub use holder::{Holder, is_node_user, node_presence, node_user, user_presence};
 pub use io::{Input, Output};
 pub use meetpoint_stun::{
     Family, IntegrityKey, IntegrityKind, Payload, Writer, attr, frame, message, read_xor_address,
@@ -132,4 +133,5 @@ pub use relay::{
 pub use restrictions::Restrictions;
 pub use server::{MAX_OUTPUTS, StunServer};
 pub use shared::{MAX_SHARDS, ShardId, Shared};
+pub use user_times::UserTimes;
 pub use users::{LongTermKeys, User, UserError, Users};

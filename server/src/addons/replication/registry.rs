@@ -24,12 +24,14 @@ use crate::config::data_dir::files::{self, ENCLOSED_FILES};
 use crate::store::changeset::joined::JoinedChangesets;
 use crate::store::changeset::{self, Apply};
 use crate::store::older_schema::OlderSchema;
-use crate::store::{newest_schema, replica};
+use crate::store::{newest_schema, relay_limits, replica};
 
 /// How long the changesets of joins are deferred. A new leader applies what is left before it serves: some 5 ms.
 const DEFER_TIME: Duration = Duration::from_millis(250);
 /// The time between two attempts to apply them.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// If more restrictions than this have changed, the relay reloads all of them.
+const MAX_RESTRICTED_USERS: usize = 10_000;
 
 /// The registry in a data directory. Clones share their state.
 #[derive(Clone)]
@@ -39,6 +41,7 @@ struct Shared {
     data: PathBuf,
     writer: Mutex<FollowerWriter>,
     credentials_changed: Notify,
+    restricted_users: parking_lot::Mutex<Option<Vec<String>>>,
     /// Changesets may be deferred, because [`RegistryFile::apply_deferred`] runs.
     may_defer: AtomicBool,
     has_deferred: Notify,
@@ -50,6 +53,7 @@ impl RegistryFile {
             data: data.to_path_buf(),
             writer: Mutex::new(FollowerWriter { data: data.to_path_buf(), open: None }),
             credentials_changed: Notify::new(),
+            restricted_users: parking_lot::Mutex::default(),
             may_defer: AtomicBool::new(false),
             has_deferred: Notify::new(),
         }))
@@ -58,6 +62,22 @@ impl RegistryFile {
     /// Waits until another server has changed the relay's credentials or the shared files.
     pub(super) async fn credentials_changed(&self) {
         self.0.credentials_changed.notified().await;
+    }
+
+    /// Returns the relay users whose restrictions have changed since the last call, or `None` if
+    /// any user may be affected.
+    pub(super) fn take_restricted_users(&self) -> Option<Vec<String>> {
+        self.0.restricted_users.lock().replace(Vec::new())
+    }
+
+    fn note_restricted_users(&self, changeset: &Changeset) {
+        let mut pending = self.0.restricted_users.lock();
+        if let Some(users) = &mut *pending {
+            users.extend(relay_limits::users_in(changeset).cloned());
+            if users.len() > MAX_RESTRICTED_USERS {
+                *pending = None;
+            }
+        }
     }
 
     /// Lets changesets be deferred, and applies them in time. Never returns.
@@ -113,12 +133,12 @@ impl Registry for RegistryFile {
 
     fn check_joiner(&self, schema: i64) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
-            let is_older = schema < replica::ENFORCING_SCHEMA;
-            if is_older && replica::has_restrictions(&self.path()).await.map_err(io::Error::other)? {
+            let is_older = schema < newest_schema();
+            if is_older && replica::has_restrictions(&self.path(), schema).await.map_err(io::Error::other)? {
                 return Err(io::Error::other(
                     "the joining server is running an older Meetpoint version that would ignore \
-                     the configured access rules, issuers, lockouts or relay limits; upgrade it \
-                     first",
+                     the configured access rules, issuers, lockouts, room removals or relay limits; \
+                     upgrade it first",
                 ));
             }
             Ok(())
@@ -175,6 +195,7 @@ impl RegistryWriter for RegistryFile {
             writer.flush().await?;
             let Open { conn, apply, .. } = writer.open().await?;
             commit(conn, apply, position, changeset).await?;
+            self.note_restricted_users(changeset);
             if changeset::has_files(changeset) {
                 writer.write_files().await?;
             }
@@ -188,6 +209,7 @@ impl RegistryWriter for RegistryFile {
     fn replace<'a>(&'a mut self, snapshot: &'a Path) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
             self.0.writer.lock().await.replace_file(snapshot).await?;
+            *self.0.restricted_users.lock() = None;
             self.0.credentials_changed.notify_one();
             Ok(())
         })
@@ -353,6 +375,11 @@ mod tests {
         sqlx::query("INSERT INTO lockouts VALUES (1, 'ann', 0)").execute(&mut conn).await.expect("a row");
         registry.check_joiner(16).await.expect_err("it would admit ann");
         registry.check_joiner(newest_schema()).await.expect("it enforces the lock-out");
+
+        registry.check_joiner(20).await.expect("no room was closed");
+        let ban = sqlx::query("INSERT INTO room_bans VALUES (1, 'game', '*', 0, 0, NULL)");
+        ban.execute(&mut conn).await.expect("a row");
+        registry.check_joiner(20).await.expect_err("it would reopen the room");
     }
 
     #[tokio::test]

@@ -63,10 +63,15 @@ impl Relay {
 
     /// Uses the credentials of the registry while another server leads, and changes them with it.
     pub(super) async fn follow(&self, registry: &RegistryFile) {
+        let mut is_current = false;
         loop {
-            if let Err(error) = self.read_keys().await {
+            let changed_users = registry.take_restricted_users();
+            let changed_users = if is_current { changed_users.as_deref() } else { None };
+            is_current = self.read_keys(changed_users).await.unwrap_or_else(|error| {
                 warn!(%error, "failed to reload relay credentials; keeping the previous ones");
-            }
+                false
+            });
+
             // Another server may have given this one its certificate.
             self.renew_certificate();
             super::certificates::load(&self.registry, &self.identity).await;
@@ -74,13 +79,13 @@ impl Relay {
         }
     }
 
-    async fn read_keys(&self) -> Result<(), StartError> {
-        let registry = store::peek_relay(&self.registry).await?;
-        if let Some(mut registry) = registry {
-            let keys = self.keys.borrow().clone();
-            self.keys.send_replace(relay_keys::read(&keys, &mut registry).await?);
-        }
-        Ok(())
+    /// Reloads the keys. Returns `false` if there is no registry yet.
+    async fn read_keys(&self, changed_users: Option<&[String]>) -> Result<bool, StartError> {
+        let Some(mut registry) = store::peek_relay(&self.registry).await? else { return Ok(false) };
+
+        let keys = self.keys.borrow().clone();
+        self.keys.send_replace(relay_keys::read(&keys, &mut registry, changed_users).await?);
+        Ok(true)
     }
 
     /// Uses the credentials of this server's own service while it leads.

@@ -3,7 +3,6 @@
 //! Requests come either from the leader of this deployment, or from a *guest*, which is another
 //! server that uses this machine as a seed.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +10,7 @@ use std::time::Duration;
 use meetpoint_acme::HostName;
 use meetpoint_broker::RelayAccess;
 use meetpoint_relay::RelayHandle;
-use meetpoint_turn::{Load, Restrictions, SecretId};
+use meetpoint_turn::{Load, Restrictions, SecretId, UserTimes, user_presence};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -177,9 +176,9 @@ impl GuestResponder {
     }
 }
 
-fn set(times: &mut BTreeMap<String, u64>, pseudonym: &str, time: Option<u64>) {
-    times.remove(pseudonym);
-    if let Some(time) = time.filter(|_| pseudonym.len() == PSEUDONYM_LEN && times.len() < MAX_RESTRICTIONS) {
-        times.insert(pseudonym.to_owned(), time);
+fn set(times: &mut UserTimes, user: &str, time: Option<u64>) {
+    let is_valid = user.len() == PSEUDONYM_LEN || user_presence(user).is_some();
+    if is_valid && (times.len() < MAX_RESTRICTIONS || times.get(user).is_some()) {
+        times.set(user, time);
     }
 }

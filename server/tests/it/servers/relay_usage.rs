@@ -44,6 +44,12 @@ async fn quotas_and_revocations_hold_at_a_follower() {
     refused(&mut alice, 486).await;
     assert_eq!(admin(Method::PUT, "/v1/relay/revocations/bob").send(first.http).await.status, 204);
     refused(&mut bob, 403).await;
+
+    // A follower applies each change separately, and keeps the restrictions of other users.
+    assert_eq!(admin(Method::DELETE, "/v1/relay/quotas/alice").send(first.http).await.status, 204);
+    refused(&mut alice, 437).await;
+    refused(&mut bob, 403).await;
+
     first.stop.cancel();
     second.stop.cancel();
     for server in running {
