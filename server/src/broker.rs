@@ -9,6 +9,7 @@
 //! an operator's API call has returned, the change is guaranteed to apply to every node that
 //! connects afterward.
 
+mod accounts;
 mod events;
 mod limiters;
 mod lookups;
@@ -294,6 +295,11 @@ impl BrokerTask {
                     node,
                     attributes: attributes.clone(),
                 });
+
+                let cluster = cluster.clone();
+                let node = *node;
+                self.broker.handle(Instant::now(), input);
+                return self.report_owner(&cluster, &node);
             }
             Input::LockOut { cluster, owner } => {
                 // The owners of joining nodes are not known yet, so queue this for all of them.
@@ -370,6 +376,7 @@ impl BrokerTask {
                 Output::RenewPass { conn, cluster, node, presence, pass } => {
                     self.renew_pass(conn, presence, cluster, node, pass);
                 }
+                Output::FindPasses { conn, cluster, peers } => self.find_passes(conn, cluster, peers),
                 Output::Mint { conn, presence } => self.mint(conn, presence),
                 Output::Search { conn, request, cluster, peer } => {
                     self.look_up(Lookup { cluster, peer, request: Some((conn, request)) });
@@ -398,7 +405,10 @@ impl BrokerTask {
                     );
                 }
                 Output::Forget { cluster, node } => self.forget(&cluster, node),
-                Output::Event(event) => self.event(event),
+                Output::Event(event) => {
+                    self.update_accounts(&event);
+                    self.event(event);
+                }
             }
         }
     }

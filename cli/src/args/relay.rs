@@ -35,7 +35,7 @@ pub(crate) enum RelayCommand {
     },
     /// Show relay traffic per day and user.
     ///
-    /// Traffic from Meetpoint nodes is not included.
+    /// Nodes are listed as the user `CLUSTER/OWNER`. Nodes without an owner are not included.
     Usage {
         #[command(flatten)]
         server: ServerArgs,

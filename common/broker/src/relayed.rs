@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::wire::{
     Candidate, CandidateKind, MAX_RELAY_CANDIDATES, MAX_RELAYS, ServerMessage, TAKES_RELAY_CHOICE, relay_key,
 };
-use meetpoint_proto::{PresenceId, TicketId, addr};
+use meetpoint_proto::{ClusterName, NodeId, PresenceId, TicketId, addr};
 
 use crate::Broker;
 use crate::api::ConnId;
@@ -23,6 +23,22 @@ use crate::state::RelayAllocation;
 const MAX_UNREPORTED_TIME: Duration = Duration::from_secs(3);
 
 impl Broker {
+    /// Returns an online node's session, and the owner who is charged for its relay traffic.
+    #[must_use]
+    pub fn session_owner(&self, cluster: &ClusterName, node: &NodeId) -> Option<(PresenceId, Option<&str>)> {
+        let presence = self.presence(*self.clusters.get(cluster)?.members.get(node)?)?;
+        Some((presence.id, presence.access.standing.owner()))
+    }
+
+    /// Notifies a member about its owner's daily quota. The relays enforce the quota.
+    pub(crate) fn set_relay_quota(&mut self, presence: PresenceId, exhausted: bool) {
+        let Some(&conn) = self.presences.get(&presence) else { return };
+        let Some(presence) = self.presence_mut(conn) else { return };
+
+        presence.access.is_over_relay_quota = exhausted;
+        self.send(conn, ServerMessage::RelayQuota { exhausted });
+    }
+
     /// A node tells its relayed addresses.
     pub(crate) fn relay_candidates(&mut self, now: Instant, conn: ConnId, relays: Vec<SocketAddr>) {
         let relays = self.own_relays(conn, relays);

@@ -251,6 +251,14 @@ impl Broker {
     /// that node.
     fn no_candidates_error(&self, now: Instant, conn: ConnId, peer: &str) -> Refusal {
         let refusal = Refusal::new(Code::NoCandidates);
+        let target = self.cluster_of(conn).and_then(|cluster| self.presence(cluster.find(peer)?));
+        if target.is_some_and(|target| target.access.is_over_relay_quota && self.may_know(conn, &target.node))
+        {
+            let hint = "the peer cannot be reached directly, and its owner's daily relay quota is used up; \
+                        wait until midnight UTC, or ask the operator to raise the quota";
+            return Refusal { hint: hint.to_owned(), ..refusal };
+        }
+
         let Some(node) = self.only_node_without_address(now, conn, peer) else { return refusal };
 
         let has_relay = self.relays(conn).any(|relay| !relay.ips.is_empty());

@@ -395,6 +395,12 @@ pub enum ServerMessage {
         /// The limit that was exceeded.
         limit: crate::explain::RelayLimit,
     },
+    /// The node's owner has exhausted the daily relay quota, or may use the relay again. A session
+    /// that has just started or resumed counts as not exhausted.
+    RelayQuota {
+        /// Whether the relays reject this node.
+        exhausted: bool,
+    },
     /// A connect request ended without introduction.
     ConnectFailed {
         /// The number of the connect request.

@@ -29,6 +29,7 @@ mod power;
 mod rate_limits;
 mod recovery;
 mod relay_choice;
+mod relay_quota;
 mod relays;
 mod rendezvous;
 mod requests;
@@ -496,6 +497,7 @@ impl Agent {
             ServerMessage::RelayChoice { peer, relays } => {
                 self.feed_path(now, peer, path::Input::RelayChoice(relays));
             }
+            ServerMessage::RelayQuota { exhausted } => self.set_relay_quota(now, exhausted),
             ServerMessage::RateLimited { peer, limit } => self.on_peer_rate_limited(peer, limit),
             ServerMessage::Lease { request, answer } => {
                 self.leases.answered(&mut self.env, now, request, answer);

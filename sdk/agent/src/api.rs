@@ -578,6 +578,11 @@ pub enum Output {
     },
     /// The cluster has got access rules, or has none any more. Under rules the node forwards no datagrams for its peers.
     Rules(bool),
+    /// The node's owner has exhausted the daily relay quota, or may use the relay again.
+    RelayQuota {
+        /// Whether only direct paths are available.
+        exhausted: bool,
+    },
     /// A change of a room.
     Room {
         /// The room.

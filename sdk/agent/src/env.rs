@@ -34,6 +34,9 @@ pub(crate) struct Env {
     pub(crate) pass: Option<Pass>,
     /// The cluster has access rules, as its home server has last said.
     pub(crate) has_rules: bool,
+    /// Whether the node's owner has exhausted the daily relay quota.
+    pub(crate) is_over_relay_quota: bool,
+    pub(crate) relay_quota_lifted_at: Option<Instant>,
     /// The node is dormant or suspended.
     pub(crate) is_resting: bool,
     last_allocation: u32,
@@ -86,6 +89,8 @@ impl Env {
             route: Route::default(),
             pass: None,
             has_rules: false,
+            is_over_relay_quota: false,
+            relay_quota_lifted_at: None,
             is_resting: false,
             last_allocation: 0,
             last_stream: 0,

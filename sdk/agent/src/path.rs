@@ -64,7 +64,7 @@ use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::wire::{Candidate, PortWindow, TicketOutcome};
 use meetpoint_proto::{NatBehavior, NodeId, TicketId};
 
-use crate::api::{AllocationId, BackoffConfig, CandidatePair, DataLoss, Path, PathKind};
+use crate::api::{AllocationId, BackoffConfig, Base, CandidatePair, DataLoss, Path, PathKind};
 use crate::backoff::Backoff;
 use crate::small::{SmallMap, SmallTimers};
 use crate::stun::Datagram;
@@ -473,6 +473,11 @@ impl PathAgent {
     /// pairs that the peer may consider valid because this node has responded on them.
     pub(crate) fn uses(&self, id: AllocationId) -> bool {
         self.pairs.uses_allocation(id) || (!self.tickets.is_empty() && self.pairs.accepts_through(id))
+    }
+
+    /// Returns whether a pair goes through this node's or the peer's allocation.
+    pub(crate) fn uses_turn(&self, pair: CandidatePair) -> bool {
+        !matches!(pair.base, Base::Carrier(_)) && self.pairs.kind_of(pair) == PathKind::Relayed
     }
 
     /// Returns whether this pair carries the peer's data.

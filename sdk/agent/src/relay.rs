@@ -71,6 +71,10 @@ const UNUSED_LIFETIME: Duration = Duration::from_secs(60);
 /// connection's round-trip time. The response normally takes one round trip. If UDP works and the
 /// response was merely delayed or lost, the stream is closed as soon as a response arrives.
 const UDP_TIMEOUT_ROUND_TRIPS: f64 = 1.5;
+/// How much later than this node a seed or follower may learn that a daily quota was raised.
+const QUOTA_PROPAGATION_TIME: Duration = Duration::from_secs(15);
+/// The retry delay during that time.
+const LIFTED_QUOTA_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Lower bound on the UDP timeout.
 const MIN_UDP_TIMEOUT: Duration = Duration::from_millis(50);
 /// Upper bound on the UDP timeout. A lost datagram is retransmitted twice within this time.
@@ -265,7 +269,7 @@ impl Relays {
 
     /// Requests an allocation over UDP if possible, and over a stream otherwise.
     fn allocate(&mut self, now: Instant, cx: &mut Context<'_>) {
-        if self.clients.len() >= MAX_ALLOCATIONS {
+        if self.clients.len() >= MAX_ALLOCATIONS || cx.env.is_over_relay_quota {
             return;
         }
         if self.udp == Udp::Blocked || self.is_socket_taken() {
@@ -631,6 +635,8 @@ impl Relays {
             self.recovery.hurry(now);
         }
 
+        let may_lag = env.relay_quota_lifted_at.is_some_and(|at| now < at + QUOTA_PROPAGATION_TIME);
+        let retry = if may_lag { retry.min(LIFTED_QUOTA_RETRY_DELAY) } else { retry };
         let is_rejected = self.clients.get(&id).is_some_and(Client::is_rejected);
         let delay = if self.fall_back_from_udp(id) { Duration::ZERO } else { retry };
         self.next_retry = Some(self.recovery.retry_at(now, delay, is_rejected));

@@ -222,6 +222,7 @@ impl Dialer {
                 error: shared.server_error().unwrap_or_else(|| "the server stopped responding".to_owned()),
             },
             None => WaitingFor::Peer,
+            Some(_) if shared.is_over_relay_quota() => WaitingFor::RelayQuota,
             Some(_) if shared.has_relay() => WaitingFor::Path,
             Some(_) if shared.classification().is_none() => WaitingFor::Udp,
             Some(_) => WaitingFor::DirectPath,

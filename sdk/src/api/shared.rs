@@ -63,6 +63,7 @@ struct State {
     polls: bool,
     /// Whether the server has advertised a relay.
     has_relay: bool,
+    is_over_relay_quota: bool,
     no_udp: Option<NoUdp>,
     /// The URLs of the cluster's servers, as last reported by a server.
     known_servers: Vec<String>,
@@ -160,6 +161,7 @@ impl Shared {
             home: None,
             polls: false,
             has_relay: false,
+            is_over_relay_quota: false,
             no_udp: None,
             known_servers: Vec::new(),
             peers: BTreeMap::new(),
@@ -245,6 +247,14 @@ impl Shared {
 
     pub(crate) fn set_has_relay(&self, has_relay: bool) {
         self.state.lock().has_relay = has_relay;
+    }
+
+    pub(crate) fn set_over_relay_quota(&self, exhausted: bool) {
+        self.state.lock().is_over_relay_quota = exhausted;
+    }
+
+    pub(crate) fn is_over_relay_quota(&self) -> bool {
+        self.state.lock().is_over_relay_quota
     }
 
     pub(crate) fn has_relay(&self) -> bool {

@@ -93,6 +93,7 @@ impl Driver {
                 Output::RateLimited { peer, limit } => {
                     self.parts.shared.set_rate_limited(&peer, RateLimited { limit, at: Instant::now() });
                 }
+                Output::RelayQuota { exhausted } => self.set_relay_quota(exhausted),
                 Output::Rules(has_rules) => self.set_has_rules(has_rules),
                 Output::Room { room, news } => self.room_news(&room, news),
                 Output::Lease { lease, news } => self.lease_news(lease, news),
@@ -243,6 +244,16 @@ impl Driver {
         }
         if let Err(error) = self.parts.mux.paths().accept_from(&peer, pair) {
             tracing::warn!(%peer, remote = %pair.remote, %error, "failed to add peer address");
+        }
+    }
+
+    fn set_relay_quota(&self, exhausted: bool) {
+        self.parts.shared.set_over_relay_quota(exhausted);
+        if exhausted {
+            tracing::warn!(
+                "this user's daily relay quota is used up; only direct connections work until midnight UTC, \
+                 or until the operator raises the quota"
+            );
         }
     }
 

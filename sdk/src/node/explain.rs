@@ -82,8 +82,12 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
     let black_hole = id.and_then(|id| shared.black_hole(&id)).map(|drops| drops.explanation().to_owned());
     let rate_limited = id.and_then(|id| shared.rate_limited(&id)).and_then(|report| *report.borrow());
     let rate_limited = rate_limited.and_then(|report| report.explanation(now));
+    let quota = shared
+        .is_over_relay_quota()
+        .then(|| format!("the owner of {name} has used up the daily relay quota"));
 
-    let parts = [text].into_iter().chain(black_hole).chain(rate_limited).chain(obstacles(name, shared));
+    let parts =
+        [text].into_iter().chain(black_hole).chain(rate_limited).chain(quota).chain(obstacles(name, shared));
     parts.collect::<Vec<String>>().join("; ")
 }
 

@@ -109,7 +109,12 @@ async fn each_caller_can_do_what_the_table_says() {
 
 #[tokio::test]
 async fn a_bound_token_reaches_nothing_beyond_its_cluster() {
-    const CONFINED: [&str; 3] = ["get /v1/events", "post /v1/events/tickets", "post /v1/relay/credentials"];
+    const CONFINED: [&str; 4] = [
+        "put /v1/relay/quotas/{user}",
+        "get /v1/events",
+        "post /v1/events/tickets",
+        "post /v1/relay/credentials",
+    ];
     const SHARED: [&str; 3] = [
         "patch /v1/clusters/{cluster}",
         "delete /v1/clusters/{cluster}",
@@ -123,6 +128,22 @@ async fn a_bound_token_reaches_nothing_beyond_its_cluster() {
         for (cluster, may) in [("%46leet", is_own), ("default", false), ("absent", false)] {
             let request = name.replace("{cluster}", cluster);
             assert_eq!(is_let_in(&server, Some(&token), &request).await, may, "{request}");
+        }
+    }
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_backend_sets_relay_quotas_only_in_its_cluster() {
+    let (server, _dir) = Running::fresh(&FLAGS).await;
+    let backend = json!({ "name": "backend", "scopes": ["relay-credentials"], "cluster": "default" });
+    let token = create(&server, &backend).await;
+
+    for (user, status) in [("default%2Fann", 204), ("other%2Fann", 403), ("*", 403)] {
+        let path = format!("/v1/relay/quotas/{user}");
+        let set = call(Method::PUT, &path).json(&json!({ "bytes_per_day": 5 }));
+        for request in [set, call(Method::DELETE, &path)] {
+            assert_eq!(request.bearer(&token).send(server.info.http).await.status, status, "{user}");
         }
     }
     server.stop().await.unwrap();

@@ -23,7 +23,7 @@ use meetpoint_stun::{IntegrityKey, IntegrityKind, Writer};
 
 use crate::attr;
 use crate::credentials::{PasswordAlgorithm, Secret, SecretId, Secrets, TimeLimited, key_for};
-use crate::holder::{is_node_user, node_presence};
+use crate::holder::node_presence;
 use crate::message::{BINDING, Message};
 use crate::nonce::{Features, NonceKey, Origin};
 use crate::users::{LongTermKeys, User, Users};
@@ -155,11 +155,6 @@ impl Credential {
             Some(_) => TimeLimited::parse(&self.username)?.user,
             None => Some(&self.username),
         }
-    }
-
-    /// The user whose bytes are counted, and to whom restrictions apply. A node has none.
-    pub(crate) fn account(&self) -> Option<&str> {
-        self.named_user().filter(|user| !is_node_user(user))
     }
 
     /// True for a time-limited credential with an earlier issue time, or with none.

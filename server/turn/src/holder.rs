@@ -46,7 +46,13 @@ pub fn is_node_user(user: &str) -> bool {
 /// The presence that a username (`<expiry>:<user>`, as in [`crate::Output::Observed`]) names, if it is a node's.
 #[must_use]
 pub fn node_presence(username: &str) -> Option<PresenceId> {
-    match Holder::of(TimeLimited::parse(username)?.user?)? {
+    user_presence(TimeLimited::parse(username)?.user?)
+}
+
+/// The inverse of [`node_user`].
+#[must_use]
+pub fn user_presence(user: &str) -> Option<PresenceId> {
+    match Holder::of(user)? {
         Holder::Node(presence) => Some(presence),
         Holder::Other => None,
     }

@@ -11,6 +11,8 @@ use meetpoint_test_support::lab::lab_or_skip;
 use meetpoint_test_support::networks::Site;
 use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
 
+use super::relay_quota::Deployment;
+
 mod slow_line;
 
 /// Starts one of the servers. The first one becomes the leader.
@@ -199,4 +201,15 @@ fn a_follower_relays_at_its_http_port() {
     let _bob = Node::start(home.command(meetpoint()), &first.url(), "bob", Some(&token), &["--echo"]);
     Node::start(site.host.command(meetpoint()), &second.url(), "alice", Some(&token), &["--connect", "bob"])
         .event("echo");
+}
+
+#[test]
+fn node_quotas_apply_over_tcp_at_a_follower() {
+    let Some(mut lab) = lab_or_skip("node_quotas_apply_over_tcp_at_a_follower") else { return };
+    let data = tempfile::tempdir().expect("a directory");
+    let [leader, follower, _third] = start(&mut lab, data.path());
+    let hosts = [(); 2].map(|()| lab.node(NatKind::UdpBlocked).expect("a host"));
+
+    let deployment = Deployment { server: &leader, operator: lab.server(), url: follower.url() };
+    deployment.check_quota(hosts.each_ref(), None);
 }

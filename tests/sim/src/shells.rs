@@ -96,7 +96,7 @@ impl World {
                 // The model's routers map no ports.
                 Output::Membership(_) | Output::MapPort { .. } | Output::Lease { .. } => {}
                 Output::FetchPass | Output::Permit { .. } | Output::Rules(_) | Output::Room { .. } => {}
-                Output::RateLimited { .. } | Output::ChannelRequested { .. } => {}
+                Output::RateLimited { .. } | Output::RelayQuota { .. } | Output::ChannelRequested { .. } => {}
                 Output::Event(event) => self.event(index, &event),
                 Output::Ended(ended) => self.nodes[index].over = Some(ended),
             }
@@ -218,7 +218,10 @@ impl World {
                     self.stun.handle(self.start + self.now, input);
                 }
                 // The model has neither passes nor rules.
-                Out::RenewPass { .. } | Out::Unpair { .. } | Out::EndAllocations { .. } => {}
+                Out::RenewPass { .. }
+                | Out::FindPasses { .. }
+                | Out::Unpair { .. }
+                | Out::EndAllocations { .. } => {}
                 // The model's applications take no leases.
                 Out::Awaited { .. } | Out::Forget { .. } | Out::Lease(_) | Out::Event(_) => {}
             }

@@ -78,6 +78,9 @@ impl Agent {
 
     /// A presence has begun, and its server knows neither this node's rooms nor its paths.
     pub(super) fn restore_access(&mut self, now: Instant) {
+        // The server repeats its notice if the quota is still exhausted.
+        self.set_relay_quota(now, false);
+
         let has_peers = !self.peers.is_empty() || !self.repairs.is_empty();
         if has_peers && self.membership.as_ref().is_some_and(|server| server.revision >= TAKES_RESUMPTION) {
             // A large cluster tells of removals only those nodes that have peers. An earlier server ignores the message, but a later one

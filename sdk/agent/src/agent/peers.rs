@@ -375,6 +375,7 @@ impl Agent {
     /// Carries out one output of a peer's path.
     fn handle_path_output(&mut self, now: Instant, peer: NodeId, output: PathOutput) {
         match output {
+            PathOutput::Transmit { pair, .. } if self.exceeds_relay_quota(&peer, pair) => {}
             PathOutput::Transmit { pair, payload, ttl } => self.transmit_on_pair(now, pair, payload, ttl),
             PathOutput::Permit { allocation, remotes } => {
                 self.relays.for_allocation(allocation).permit(now, &mut self.env, allocation, &remotes);

@@ -19,7 +19,11 @@ use crate::stun::{Class, Datagram, Method};
 
 impl Agent {
     /// Runs `action` on the relay state machine, then processes the resulting events.
-    fn with_relays(&mut self, now: Instant, action: impl FnOnce(&mut RelaySet, &mut relay::Context<'_>)) {
+    pub(super) fn with_relays(
+        &mut self,
+        now: Instant,
+        action: impl FnOnce(&mut RelaySet, &mut relay::Context<'_>),
+    ) {
         let mut cx = relay::Context {
             env: &mut self.env,
             network: &self.network,
@@ -95,7 +99,7 @@ impl Agent {
     }
 
     /// Requests new tickets for the paths that are being repaired.
-    fn resend_repair_requests(&mut self, now: Instant) {
+    pub(super) fn resend_repair_requests(&mut self, now: Instant) {
         let repairs =
             self.requests.detach(|request| matches!(request.purpose, Purpose::Repair(_) | Purpose::Roam(_)));
         for number in repairs {

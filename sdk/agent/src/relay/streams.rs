@@ -23,7 +23,9 @@ const STREAM_RETRY_DELAY: Duration = Duration::from_secs(15);
 impl Relays {
     pub(super) fn open_streams(&mut self, now: Instant, env: &mut Env) {
         self.recovery.dialled(now);
-        if let Some(server) = &self.server {
+        if let Some(server) = &self.server
+            && !env.is_over_relay_quota
+        {
             self.dial.start(now, env, server, self.is_port_suspect);
         }
     }

@@ -5,6 +5,8 @@
 //! the seed cannot compute. As a result, a seed can only report sessions and traffic for users who
 //! have actually connected to it. The restrictions sent to a seed contain only pseudonyms, so the
 //! seed does not learn the names of any other users.
+//!
+//! A node is identified by its random session ID, so the seed does not learn its owner.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use data_encoding::BASE64URL_NOPAD;
 use meetpoint_relay::RelayKeys;
-use meetpoint_turn::{Restrictions, Secrets, Usage};
+use meetpoint_turn::{Restrictions, Secrets, Usage, user_presence};
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use tokio::sync::watch;
@@ -52,6 +54,10 @@ impl SeedUsers {
 
     /// The user that the seed names, if that one has got a credential for it.
     pub(super) fn verify<'a>(&self, named: &'a str) -> Option<&'a str> {
+        if user_presence(named).is_some() {
+            return Some(named);
+        }
+
         let (pseudonym, user) = named.split_once('/')?;
         bool::from(self.pseudonym(user).as_bytes().ct_eq(pseudonym.as_bytes())).then_some(user)
     }
@@ -62,13 +68,11 @@ impl SeedUsers {
             (&before.revoked_unix_ms, &now.revoked_unix_ms),
             (&before.exhausted_until_unix_s, &now.exhausted_until_unix_s),
         ] {
-            if old != new {
-                changed.extend(old.keys().chain(new.keys()).filter(|user| old.get(*user) != new.get(*user)));
-            }
+            changed.extend(old.differences(new));
         }
         let restriction = |user: &String| {
             (
-                self.pseudonym(user),
+                if user_presence(user).is_some() { user.clone() } else { self.pseudonym(user) },
                 now.revoked_unix_ms.get(user).copied(),
                 now.exhausted_until_unix_s.get(user).copied(),
             )

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesOrdered;
-use meetpoint_turn::node_presence;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
@@ -119,9 +118,7 @@ impl Relay {
     }
 
     fn checked(&self, mut session: Session) -> Session {
-        if let Some(users) = &self.users
-            && node_presence(&format!("0:{}", session.user)).is_none()
-        {
+        if let Some(users) = &self.users {
             session.user = String::from(users.verify(&session.user).unwrap_or(UNKNOWN_USER));
         }
         session.relayed.truncate(2);

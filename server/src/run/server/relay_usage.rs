@@ -21,11 +21,16 @@ const PRUNE_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a shutdown waits for the last bytes to be stored.
 const LAST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Collects and prunes. While no server leads, the relays keep their sums.
+/// Collects usage and enforces quotas. While no server leads, the relays keep their sums.
 pub(super) async fn run(app: &App) {
     if app.raft_group.leaderless_since.is_some() {
         return;
     }
+
+    tokio::join!(collect_and_prune(app), app.service.enforce_node_quotas());
+}
+
+async fn collect_and_prune(app: &App) {
     let mut pruned = Instant::now();
     loop {
         sleep(COLLECT_INTERVAL).await;
@@ -55,12 +60,13 @@ async fn collect_own(app: &App) {
 
 /// A server that can't be reached keeps its sums. One of an earlier release has none.
 async fn collect_other(app: &App, servers: &dyn Servers, server: u64) {
-    if let Ok(answer) = servers.ask_process(server, RELAY_USAGE_PATH).await {
+    if let Ok(answer) = servers.ask_process(server, &format!("{RELAY_USAGE_PATH}?nodes")).await {
         store(app, serde_json::from_slice(&answer.body).unwrap_or_default()).await;
     }
 }
 
 async fn store(app: &App, usage: Usage) {
+    let usage = app.service.node_accounts().charge_owners(usage, None);
     if let Err(error) = app.service.add_relay_usage(UnixMs::now(), usage).await {
         warn!(%error, "failed to save relay usage; this traffic will not count toward quotas");
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use meetpoint_broker::seed_relay_id;
 use meetpoint_proto::secret::channel::ChannelBinding;
-use meetpoint_proto::{PublicKey, SeedName};
+use meetpoint_proto::{ClusterName, PublicKey, SeedName};
 use meetpoint_turn::Secrets;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
@@ -23,6 +23,7 @@ const USAGE_INTERVAL: Duration = Duration::from_secs(5);
 /// The relay of a seed, for the time of one link.
 pub(super) struct SeedRelay {
     pub(super) member: Member,
+    cluster: ClusterName,
     /// False for a seed of an earlier release.
     joins_fleet: bool,
 }
@@ -42,7 +43,11 @@ impl SeedRelay {
         let users = SeedUsers::new(secrets, signature.as_bytes());
         let name = RelayName { id: seed_relay_id(name), cluster: Some(cluster.name.clone()) };
         let heartbeat = if joins_fleet { SEED_HEARTBEAT_INTERVAL } else { HEARTBEAT_INTERVAL };
-        Self { member: service.fleet().join(name, Some(heartbeat), Some(users)), joins_fleet }
+        Self {
+            member: service.fleet().join(name, Some(heartbeat), Some(users)),
+            cluster: cluster.name.clone(),
+            joins_fleet,
+        }
     }
 
     /// Never returns.
@@ -78,6 +83,7 @@ impl SeedRelay {
         while !service.is_leaderless() {
             sleep(USAGE_INTERVAL).await;
             let usage = self.member.take_usage().await;
+            let usage = service.node_accounts().charge_owners(usage, Some(&self.cluster));
             if let Err(error) = service.add_relay_usage(UnixMs::now(), usage).await {
                 warn!(
                     %error,

@@ -23,12 +23,13 @@ pub(super) struct Ledger(pub(super) BTreeMap<Option<SecretId>, Sums>);
 pub(super) struct Sums {
     /// The bytes that the shell has not taken yet.
     by_user: Usage,
-    /// All bytes since the start, also those of nodes.
+    /// All bytes since the start.
     pub(super) total: u64,
 }
 
 impl StunServer {
-    /// Returns the bytes that were relayed since the last call, except for guests, nodes and usernames without a user.
+    /// Returns the bytes that were relayed since the last call, except for guests and usernames
+    /// without a user. A node is reported as its [`crate::node_user`].
     #[must_use = "the returned byte counts are not reported again"]
     pub fn take_usage(&mut self, now: Instant) -> Usage {
         self.take_usage_of(now, None)
@@ -64,7 +65,7 @@ impl Allocation {
         self.reported_bytes = [self.to_peer.bytes, self.to_client.bytes];
         sums.total += to_peer + to_client;
         if to_peer + to_client > 0
-            && let Some(user) = self.credential.account()
+            && let Some(user) = self.credential.named_user()
         {
             let of_user = sums.by_user.entry(user.to_owned()).or_default();
             of_user[0] += to_peer;

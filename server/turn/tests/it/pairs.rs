@@ -103,7 +103,21 @@ fn an_introduction_without_a_lifetime_ends_only_its_pair() {
     assert!(two.meet());
     introduce(&mut two.turn, 2, 1, Duration::ZERO);
     assert!(!two.meet());
-    assert_eq!(two.turn.rig.server.take_usage(two.turn.rig.now), Usage::new(), "nodes are not counted");
+}
+
+#[test]
+fn nodes_are_counted_and_restricted_by_session() {
+    let mut two = ClientPair::new([&user(1), &user(2)]);
+    let now = two.turn.rig.now;
+    introduce(&mut two.turn, 1, 2, HOUR);
+    assert!(two.meet());
+
+    let mut restrictions = Restrictions::default();
+    restrictions.exhausted_until_unix_s.set(&user(1), Some(u64::MAX));
+    two.turn.rig.server.handle(now, Input::Restrictions(restrictions.into()));
+
+    assert_eq!(two.turn.rig.server.take_usage(now), Usage::from([1, 2].map(|n| (user(n), [2, 2]))));
+    assert!(two.turn.rig.server.allocations(now).map(|allocation| allocation.user).eq([user(2)]));
 }
 
 #[test]
@@ -114,7 +128,7 @@ fn bytes_are_reported_once_and_an_exhausted_quota_ends_the_traffic() {
     // The first restriction has ended already.
     for until in [1, u64::MAX] {
         assert!(two.meet());
-        let exhausted_until_unix_s = [("alice".to_owned(), until)].into();
+        let exhausted_until_unix_s = std::iter::once(("alice".to_owned(), until)).collect();
         let restrictions = Restrictions { exhausted_until_unix_s, ..Restrictions::default() };
         two.turn.rig.server.handle(now, Input::Restrictions(restrictions.into()));
         assert_eq!(two.turn.rig.server.take_usage(now), expected);

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::regions::{offers, uclient};
 use super::{CLUSTER, Home};
+use crate::lab::relay_quota::Deployment;
 
 const SESSIONS: &str = "/v1/relay/sessions";
 const USAGE: &str = "/v1/relay/usage";
@@ -88,4 +89,15 @@ fn a_foreign_server_keeps_its_own_sessions_from_a_home_server() {
     for server in [&home, &far] {
         server.wait_for(USAGE, |page| page["items"][0]["user"] == "alice" && page["items"][1].is_null());
     }
+}
+
+#[test]
+fn node_quotas_apply_at_a_seed() {
+    let Some(mut lab) = lab_or_skip("node_quotas_apply_at_a_seed") else { return };
+    let (home, _office) = Home::in_office(&mut lab, &[]);
+    let hosts = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
+    let _seed = home.add_seed("cloud", lab.server());
+
+    let url = format!("https://{}:8080", lab.server().public_addr());
+    Deployment { server: &home.server, operator: &home.host, url }.check_quota(hosts.each_ref(), None);
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{ConnectInfo, RawQuery, Request, State};
 use axum::http::HeaderMap;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::middleware::{Next, from_fn};
@@ -25,7 +25,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use meetpoint_raft_types::ProcessResponse;
 use meetpoint_relay::{RelayHandle, TLS_HANDSHAKE};
-use meetpoint_turn::Usage;
+use meetpoint_turn::{Usage, is_node_user};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tower::ServiceExt as _;
@@ -156,8 +156,13 @@ async fn own_troubles(State(process): State<Process>) -> Json<Vec<Trouble>> {
     Json(process.0.troubles.own())
 }
 
-async fn take_relay_usage(State(process): State<Process>) -> Json<Usage> {
-    Json(process.0.machines.take_usage().await)
+async fn take_relay_usage(State(process): State<Process>, RawQuery(query): RawQuery) -> Json<Usage> {
+    let mut usage = process.0.machines.take_usage().await;
+    if query.as_deref() != Some("nodes") {
+        // An older leader would store each node's session as a separate user.
+        usage.retain(|user, _| !is_node_user(user));
+    }
+    Json(usage)
 }
 
 async fn scrape(State(process): State<Process>, headers: HeaderMap) -> Result<Response, Problem> {

@@ -9,8 +9,9 @@ use utoipa::ToSchema;
 use super::query::UserPath;
 use super::relay;
 use crate::http::App;
-use crate::http::middleware::extract::{Admin, Body, PageQuery, Path, Query, Reader, whole};
+use crate::http::middleware::extract::{Admin, Body, Caller, PageQuery, Path, Query, Reader, whole};
 use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::scopes;
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
@@ -79,7 +80,8 @@ pub(crate) async fn list_quotas(
 /// Set a user's daily relay quota
 ///
 /// Use `*` as the user to set the default quota for all users. When a user reaches their quota, all
-/// of their allocations are deleted, and they cannot create new ones until midnight UTC.
+/// of their allocations are deleted, and they cannot create new ones until midnight UTC. The
+/// nodes of an owner count as the user `CLUSTER/OWNER`.
 #[utoipa::path(
     put, path = "/v1/relay/quotas/{user}", tag = "relay", operation_id = "put_relay_quota", security(("admin" = [])),
     params(UserPath),
@@ -90,10 +92,12 @@ pub(crate) async fn list_quotas(
 )]
 pub(crate) async fn put_quota(
     Admin(actor): Admin,
+    Caller(token): Caller,
     State(app): State<App>,
     Path(path): Path<UserPath>,
     Body(body): Body<NewRelayQuota>,
 ) -> Result<StatusCode, Problem> {
+    scopes::confine_relay_user(&app, token, &path.user)?;
     relay(&app)?;
     let Some(bytes @ 1..=MAX_BYTES_PER_DAY) = body.bytes_per_day else {
         return Err(Problem::new(
@@ -115,9 +119,11 @@ pub(crate) async fn put_quota(
 )]
 pub(crate) async fn remove_quota(
     Admin(actor): Admin,
+    Caller(token): Caller,
     State(app): State<App>,
     Path(path): Path<UserPath>,
 ) -> Result<StatusCode, Problem> {
+    scopes::confine_relay_user(&app, token, &path.user)?;
     relay(&app)?;
     app.service.set_relay_quota(UnixMs::now(), &actor, path.checked()?, None).await?;
     Ok(StatusCode::NO_CONTENT)

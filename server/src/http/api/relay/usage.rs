@@ -106,7 +106,7 @@ impl From<UsageRow> for RelayUsageView {
 /// List relay usage by day and user
 ///
 /// Usage records are updated every 5 seconds and retained for 100 days. Traffic from Meetpoint
-/// nodes is not included.
+/// nodes is listed as the user `CLUSTER/OWNER`. Nodes without an owner are not included.
 #[utoipa::path(
     get, path = "/v1/relay/usage", tag = "relay", operation_id = "list_relay_usage", security(("viewer" = []), ("admin" = [])),
     params(UsageQuery, PageQuery),
