@@ -1,59 +1,10 @@
-//! Arguments for `meetpoint issuers`, `rules` and `users`.
+//! Arguments for `meetpoint rules` and `users`.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
 use super::operator::ClusterArgs;
-
-/// `meetpoint issuers`.
-#[derive(Debug, Args)]
-#[command(mut_args(|arg| arg.global(true)))]
-pub(crate) struct IssuersArgs {
-    #[command(flatten)]
-    pub(crate) at: ClusterArgs,
-    #[command(subcommand)]
-    pub(crate) command: IssuersCommand,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum IssuersCommand {
-    /// Add an issuer of passes (JWTs).
-    ///
-    /// The server accepts passes signed by this issuer, which is typically your application's
-    /// backend. An existing issuer with the same name is replaced.
-    Add {
-        /// Name of the issuer.
-        name: String,
-        /// File containing the issuer's public keys.
-        ///
-        /// The file must be in PEM or JWK Set format. Ed25519, P-256 and RSA keys are supported.
-        #[arg(long, value_name = "FILE", required_unless_present = "jwks_url", conflicts_with = "jwks_url")]
-        key: Option<PathBuf>,
-        /// URL from which the server fetches the issuer's JWK Set.
-        #[arg(long, value_name = "URL")]
-        jwks_url: Option<String>,
-        /// Expected `iss` claim.
-        ///
-        /// Defaults to the name of the issuer.
-        #[arg(long, value_name = "ISS")]
-        issuer: Option<String>,
-        /// Expected `aud` claim.
-        ///
-        /// Defaults to `meetpoint:CLUSTER`.
-        #[arg(long, value_name = "AUD")]
-        audience: Option<String>,
-    },
-    /// List the issuers.
-    List,
-    /// Remove an issuer.
-    ///
-    /// Nodes that joined with a pass from this issuer are disconnected.
-    Remove {
-        /// Name of the issuer.
-        name: String,
-    },
-}
 
 /// `meetpoint rules`.
 #[derive(Debug, Args)]
@@ -71,20 +22,21 @@ pub(crate) enum RulesCommand {
     ///
     /// The output can be used as input for `meetpoint rules set`. Exits with code 1 if the cluster
     /// has no rules.
+    #[command(alias = "get")]
     Show,
     /// Replace the access rules.
     ///
     /// The new rules are rejected if they are invalid or if any of their tests fail. Existing
     /// connections that the new rules do not allow are closed.
     Set {
-        /// JSON file containing the rules.
+        /// JSON file containing the rules, optionally with comments and trailing commas.
         file: PathBuf,
     },
     /// Validate a rules file and run its tests.
     ///
     /// Does not need a server. Exits with code 1 if the rules are invalid or a test fails.
     Check {
-        /// JSON file containing the rules.
+        /// JSON file containing the rules, optionally with comments and trailing commas.
         file: PathBuf,
     },
     /// Remove the access rules, allowing all nodes to connect.
@@ -110,8 +62,8 @@ pub(crate) enum LockoutsCommand {
     Lock {
         /// User to lock out.
         ///
-        /// This is the owner of the nodes. For nodes that join with a pass (JWT), it is the `sub`
-        /// claim.
+        /// This is the owner of the nodes. For nodes that join with a pass (JWT), it is the
+        /// issuer's owner prefix followed by the owner claim (`sub` by default).
         user: String,
     },
     /// Unlock a user.

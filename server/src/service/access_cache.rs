@@ -3,7 +3,7 @@
 //! Only the [publisher](super::publisher) modifies this cache.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use meetpoint_proto::access::{Document, Rules};
 use parking_lot::RwLock;
@@ -12,13 +12,15 @@ use tracing::error;
 
 use super::passes::jwks::Jwks;
 use crate::store::clusters::ClusterId;
-use crate::store::issuers::IssuerRow;
+use crate::store::issuers::{IssuerRow, KeySource};
 
 /// A registered issuer.
 pub(crate) struct Issuer {
     pub(crate) row: IssuerRow,
     /// The source of its keys, unless they were given.
     pub(crate) jwks: Option<Arc<Jwks>>,
+    /// Ensures that ignored claims are logged once rather than for every join.
+    pub(super) ignored_claims_log: Once,
 }
 
 #[derive(Default)]
@@ -59,13 +61,13 @@ impl AccessCache {
     /// Replaces all issuers. An address keeps its limit of requests.
     pub(super) fn set_issuers(&self, rows: Vec<IssuerRow>) {
         let before = self.issuers();
-        let mut sources: BTreeMap<String, Arc<Jwks>> =
-            before.iter().filter_map(|issuer| issuer.row.jwks_url.clone().zip(issuer.jwks.clone())).collect();
+        let mut sources: BTreeMap<KeySource, Arc<Jwks>> =
+            before.iter().filter_map(|issuer| issuer.row.key_source().zip(issuer.jwks.clone())).collect();
         let issuer = |row: IssuerRow| {
-            let source = |url: String| {
-                Arc::clone(sources.entry(url).or_insert_with_key(|url| Arc::new(Jwks::new(url))))
+            let source = |url: KeySource| {
+                Arc::clone(sources.entry(url).or_insert_with_key(|url| Arc::new(Jwks::new(url.clone()))))
             };
-            Issuer { jwks: row.jwks_url.clone().map(source), row }
+            Issuer { jwks: row.key_source().map(source), row, ignored_claims_log: Once::new() }
         };
         *self.issuers.write() = Arc::new(rows.into_iter().map(issuer).collect());
     }

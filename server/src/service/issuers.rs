@@ -5,14 +5,47 @@ use std::sync::Arc;
 use serde_json::json;
 
 use super::audit::{Action, Actor, record};
+use super::passes::provider::FetchError;
 use super::{Cluster, Issuer, Service, ServiceError};
 use crate::store::attestations;
-use crate::store::issuers::{self, IssuerRow};
+use crate::store::issuers::{self, ClaimMapping, IssuerRow, MAPPING_SCHEMA};
 use crate::types::warning::Warning;
 use crate::util::clock::UnixMs;
 
 /// The most issuers of a cluster.
 const MAX_ISSUERS: usize = 16;
+
+impl Issuer {
+    /// Records the outcome of the fetch that preceded saving this issuer.
+    pub(crate) fn set_fetch_error(&self, error: Option<FetchError>) {
+        if let Some(jwks) = &self.jwks {
+            jwks.reset(error);
+        }
+    }
+
+    /// Warns about the other issuers whose users this one's users could be mistaken for.
+    pub(crate) fn owner_warnings(&self, all: &[Self]) -> Vec<String> {
+        let own = &self.row;
+        let prefix = &own.mapping.owner_prefix;
+        let collides = |other: &&IssuerRow| {
+            let theirs = &other.mapping.owner_prefix;
+            // Two clients of one provider have the same users.
+            let has_same_users = other.issuer == own.issuer && other.mapping.owner == own.mapping.owner;
+            let overlaps = theirs.starts_with(prefix) || (!theirs.is_empty() && prefix.starts_with(theirs));
+            other.cluster == own.cluster && !has_same_users && overlaps
+        };
+
+        let cause = if prefix.is_empty() { "no owner prefix" } else { "an overlapping owner prefix" };
+        let warning = |other: &IssuerRow| {
+            format!(
+                "issuer {} has {cause}, so one of its users can become the same owner as a user of issuer {}; \
+                 unless that is intended, set a distinct --owner-prefix",
+                own.name, other.name
+            )
+        };
+        all.iter().map(|other| &other.row).filter(collides).map(warning).collect()
+    }
+}
 
 impl Service {
     /// The issuers of all clusters, ordered by name.
@@ -44,6 +77,10 @@ impl Service {
         row: IssuerRow,
     ) -> Result<(), ServiceError> {
         self.require_upgraded_servers().await?;
+        if row.oidc_url.is_some() || row.mapping != ClaimMapping::default() {
+            self.require_schema(MAPPING_SCHEMA).await?;
+        }
+
         let target = format!("{}/{}", cluster.name, row.name);
         let work = self.store.write(move |tx| {
             Box::pin(async move {
@@ -57,7 +94,10 @@ impl Service {
                     return Err(ServiceError::TooMany("issuers"));
                 }
                 issuers::put(tx, &row).await?;
-                let detail = json!({ "issuer": row.issuer, "audience": row.audience, "jwks_url": row.jwks_url, "keys": row.keys.len() });
+                let detail = json!({
+                    "issuer": row.issuer, "audience": row.audience, "jwks_url": row.jwks_url,
+                    "keys": row.keys.len(), "oidc_url": row.oidc_url, "claims": row.mapping,
+                });
                 record(tx, now, &actor, Action::IssuerPut, &target, detail).await
             })
         });

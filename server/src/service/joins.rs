@@ -189,6 +189,18 @@ pub(super) async fn admit(
     Ok(outcomes)
 }
 
+/// Evaluates a join with a pass without storing it.
+pub(super) async fn dry_run(store: &Store, cluster: ClusterId, applicant: &Applicant) -> Outcome {
+    let mut db = store.reads().acquire().await.map_err(StoreError::from)?;
+    let (mut registered, mut damaged) = look_up(&mut db, cluster, &[applicant]).await?;
+    if let Some(error) = damaged.remove(&0) {
+        return Err(error.into());
+    }
+
+    let Applicant { request, right, pass, resume, now } = applicant;
+    registered.judge(0, request, *right, pass.as_ref(), *resume, *now)
+}
+
 /// Refuses a machine that asks for a name that is not its own.
 async fn check_own_name(
     tx: &mut Tx,

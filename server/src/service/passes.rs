@@ -1,25 +1,33 @@
 //! Verifies passes, the JWTs that an application backend signs to admit a node or to grant a user
 //! relay credentials.
 
-pub(super) mod claims;
+mod check;
+pub(crate) mod claims;
 pub(crate) mod jwks;
 pub(crate) mod keys;
+mod mapping;
+pub(crate) mod provider;
 mod signature;
 
 use std::sync::Arc;
 
 use meetpoint_broker::{AdmitRequest, Broker};
+use meetpoint_proto::access::{Attributes, PassTerms};
 use meetpoint_proto::wire::Pass;
-use meetpoint_proto::{ClusterName, NodeId, PresenceId};
+use meetpoint_proto::{ClusterName, NodeId, NodeName, PresenceId};
+use tokio::time::Instant;
+use tracing::warn;
 
 use self::claims::{Claims, Unverified, bad};
+use self::mapping::ClaimReader;
 use super::admission_state::Right;
 use super::admit::RESUME_LIFETIME_MS;
 use super::joins::Applicant;
 use super::lockouts::check_owner;
-use super::{Admission, Service, ServiceError};
-use crate::store::attestations::{self, Attestation};
+use super::{Admission, Issuer, Service, ServiceError};
+use crate::store::attestations::{self, Attestation, PassRecord};
 use crate::store::clusters::ClusterId;
+use crate::store::issuers::{ClaimMapping, IssuerRow};
 use crate::store::nodes::Resume;
 use crate::store::{Change, StoreError, Tx, issuers};
 use crate::util::clock::UnixMs;
@@ -38,7 +46,27 @@ struct Verified {
     cluster: ClusterId,
     /// The issuer's name in the registry.
     issuer: String,
+    mapping: ClaimMapping,
     claims: Claims,
+}
+
+impl Verified {
+    const fn reader(&self) -> ClaimReader<'_> {
+        ClaimReader::new(&self.mapping, &self.claims.payload)
+    }
+}
+
+/// What a verified pass grants to its node.
+struct Grant {
+    attestation: Attestation,
+    name: Option<NodeName>,
+    /// Describes the claims that were ignored.
+    warnings: Vec<String>,
+}
+
+/// Returns the audience of an issuer for which none was specified.
+pub(crate) fn default_audience(cluster: &ClusterName) -> String {
+    format!("meetpoint:{cluster}")
 }
 
 impl Service {
@@ -50,22 +78,72 @@ impl Service {
         request: AdmitRequest,
         pass: &Pass,
     ) -> Result<Admission, ServiceError> {
-        let Verified { issuer, claims, .. } = self.verify(now, Some(cluster), &pass.0).await?;
-        let pass = Some(claims.attestation(request.node, issuer)?);
-        let name = claims.node_name(request.node)?;
-        let mut request =
-            AdmitRequest { name, ephemeral: true, renamable: false, name_holder: None, ..request };
-        if claims.name.is_some() {
-            request.name_holder = self.name_holder(&request).await?;
-        }
-        let request = Arc::new(request);
-        // No resume token has this hash.
-        let resume = Resume { hash: random::bytes()?, expires_ms: now.0.saturating_add(RESUME_LIFETIME_MS) };
-        let applicant = Applicant { request: Arc::clone(&request), right: Right::Pass, pass, resume, now };
+        let verified = self.verify(now, Some(cluster), &pass.0).await?;
+        let grant = self.grant(&verified, request.node)?;
+        let applicant = self.pass_applicant(now, request, grant).await?;
+        let request = Arc::clone(&applicant.request);
+
         let admitted = self.join_or_wait(cluster, applicant).await?;
         let admission =
             self.admission(now, &request.cluster, &request.presence, admitted.attestation).await?;
         Ok(Admission { given_name: Some(request.name.clone()), ..admission })
+    }
+
+    /// Reads what a pass grants to a node that has proven possession of its key.
+    fn grant(&self, verified: &Verified, node: NodeId) -> Result<Grant, ServiceError> {
+        let Verified { cluster, issuer, claims, .. } = verified;
+        let mut reader = verified.reader();
+        if reader.node() != Some(node) {
+            return Err(bad(reader.binding_error(&format!("this node's ID ({node})"))));
+        }
+
+        let owner = reader.owner()?;
+        let tags = reader.tags(self.cache.access.rules(*cluster).as_deref());
+        let attributes = Attributes::new(Some(owner), tags).map_err(|error| bad(error.to_string()))?;
+        let terms = PassTerms {
+            rooms: reader.rooms(),
+            issued_unix_s: claims.iat.map(|iat| iat as u64),
+            until_unix_s: claims.until_unix_s(),
+        };
+        let name = reader.name();
+
+        let warnings = reader.warnings;
+        if !warnings.is_empty()
+            && let Some(known) =
+                self.issuers().iter().find(|known| known.row.cluster == *cluster && known.row.name == *issuer)
+        {
+            known.ignored_claims_log.call_once(|| {
+                warn!(%issuer, ?warnings, "a pass has unusable claims; inspect it with `meetpoint passes check`");
+            });
+        }
+
+        let pass = Some(PassRecord { issuer: issuer.clone(), terms });
+        Ok(Grant { attestation: Attestation { attributes, pass }, name, warnings })
+    }
+
+    async fn pass_applicant(
+        &self,
+        now: UnixMs,
+        request: AdmitRequest,
+        grant: Grant,
+    ) -> Result<Applicant, ServiceError> {
+        let name = derived_name(request.node)?;
+        let mut request =
+            AdmitRequest { name, ephemeral: true, renamable: false, name_holder: None, ..request };
+        if let Some(name) = grant.name {
+            request.name = name;
+            request.name_holder = self.name_holder(&request).await?;
+        }
+
+        // No resume token has this hash.
+        let resume = Resume { hash: random::bytes()?, expires_ms: now.0.saturating_add(RESUME_LIFETIME_MS) };
+        Ok(Applicant {
+            request: Arc::new(request),
+            right: Right::Pass,
+            pass: Some(grant.attestation),
+            resume,
+            now,
+        })
     }
 
     /// The other present node that has the request's name.
@@ -87,8 +165,8 @@ impl Service {
         pass: &Pass,
     ) -> Result<Admission, ServiceError> {
         let id = self.cluster(cluster.as_str())?.id;
-        let Verified { issuer, claims, .. } = self.verify(now, Some(id), &pass.0).await?;
-        let next = claims.attestation(node, issuer)?;
+        let verified = self.verify(now, Some(id), &pass.0).await?;
+        let next = self.grant(&verified, node)?.attestation;
         let admission = self.admission(now, cluster, &presence, next.clone()).await?;
         if self.store.write(move |tx| Box::pin(replace_pass(tx, id, node, next))).await? {
             self.cache.access.changed.send_replace(());
@@ -96,23 +174,27 @@ impl Service {
         Ok(admission)
     }
 
-    /// Verifies a pass that is shown without the proof of a key. A node's pass is refused, so that a stolen one stays useless.
+    /// Verifies a pass that is presented without proof of a key.
     pub(crate) async fn verify_relay_pass(&self, now: UnixMs, pass: &str) -> Result<RelayPass, ServiceError> {
-        let Verified { cluster, claims, .. } = self.verify(now, None, pass).await?;
-        if claims.node.is_some() || claims.relay != Some(true) {
-            return Err(bad(
-                "to request relay credentials, set the `relay` claim to true and omit the `node` claim",
-            ));
+        let verified = self.verify(now, None, pass).await?;
+        let mut reader = verified.reader();
+        if !reader.is_for_relay() {
+            return Err(bad(format!(
+                "to request relay credentials, set the `relay` claim to true and omit the `{}` claim",
+                verified.mapping.node
+            )));
         }
-        check_owner(self.store.reads(), cluster, &claims.attributes()?).await?;
-        let clusters = self.cache.clusters();
-        let cluster =
-            clusters.values().find(|known| known.id == cluster).ok_or(ServiceError::UnknownCluster)?;
-        Ok(RelayPass {
-            cluster: cluster.name.clone(),
-            until_unix_s: claims.until_unix_s(),
-            owner: claims.sub,
-        })
+
+        let owner = reader.owner()?;
+        let attributes = Attributes { owner: Some(owner.clone()), tags: Vec::new() };
+        check_owner(self.store.reads(), verified.cluster, &attributes).await?;
+
+        let cluster = self.issuer_cluster(verified.cluster).ok_or(ServiceError::UnknownCluster)?;
+        Ok(RelayPass { cluster, owner, until_unix_s: verified.claims.until_unix_s() })
+    }
+
+    fn issuer_cluster(&self, id: ClusterId) -> Option<ClusterName> {
+        self.cache.clusters().values().find(|known| known.id == id).map(|known| known.name.clone())
     }
 
     /// Verifies a pass for one cluster, or for any.
@@ -123,22 +205,56 @@ impl Service {
         text: &str,
     ) -> Result<Verified, ServiceError> {
         let pass = Unverified::parse(text)?;
+        let has_default_audience = |row: &IssuerRow| {
+            self.issuer_cluster(row.cluster).is_some_and(|name| row.audience == default_audience(&name))
+        };
         let known = self.issuers();
-        let issuer = pass.issuer(&known, cluster)?;
-        let mut is_signed = pass.is_signed_by(&issuer.row.keys);
-        if !is_signed && let Some(jwks) = &issuer.jwks {
-            self.refresh_keys(jwks).await?;
-            is_signed = pass.is_signed_by(&pass.issuer(&self.issuers(), Some(issuer.row.cluster))?.row.keys);
-        }
-        if !is_signed {
-            return Err(bad(
-                "the signature does not match any of the issuer's keys; check the signing key, `kid` and \
-                 `alg` against `meetpoint issuers list`",
-            ));
+        let refreshed;
+        let mut issuer = pass.issuer(&known, cluster, has_default_audience)?;
+
+        if !pass.is_signed_by(&issuer.row.keys) {
+            self.look_for_key(now, issuer, &pass).await?;
+            refreshed = self.issuers();
+            issuer = pass.issuer(&refreshed, Some(issuer.row.cluster), has_default_audience)?;
+            if Arc::ptr_eq(&known, &refreshed) || !pass.is_signed_by(&issuer.row.keys) {
+                return Err(bad(
+                    "the signature does not match any of the issuer's keys; check the signing key, `kid` and \
+                     `alg` against `meetpoint issuers list`",
+                ));
+            }
         }
         pass.claims.check_times(now)?;
-        Ok(Verified { cluster: issuer.row.cluster, issuer: issuer.row.name.clone(), claims: pass.claims })
+
+        let IssuerRow { cluster, name, mapping, .. } = &issuer.row;
+        Ok(Verified {
+            cluster: *cluster,
+            issuer: name.clone(),
+            mapping: mapping.clone(),
+            claims: pass.claims,
+        })
     }
+
+    /// Fetches the issuer's keys if a key rotation could explain why a signature does not match.
+    async fn look_for_key(
+        &self,
+        now: UnixMs,
+        issuer: &Issuer,
+        pass: &Unverified<'_>,
+    ) -> Result<(), ServiceError> {
+        let Some(jwks) = &issuer.jwks else { return Ok(()) };
+        pass.claims.check_times(now)?;
+
+        // A known `kid` is worth one attempt, because simple backends reuse it for a new key.
+        if pass.has_kid_of(&issuer.row.keys) && jwks.has_missed() {
+            return Ok(());
+        }
+        self.refresh_keys(Instant::now(), jwks).await
+    }
+}
+
+/// Returns a name that contains 100 bits of the node's key.
+fn derived_name(node: NodeId) -> Result<NodeName, ServiceError> {
+    format!("node-{:.20}", node.to_string()).parse::<NodeName>().map_err(|error| bad(error.to_string()))
 }
 
 /// Stores a node's next pass. Returns whether it has other tags.
@@ -150,10 +266,8 @@ async fn replace_pass(
 ) -> Result<bool, ServiceError> {
     let before = attestations::find(&mut **tx, cluster, node.as_bytes()).await?;
     if before.pass.is_none() || before.attributes.owner != next.attributes.owner {
-        return Err(bad(
-            "the pass is for a different user (`sub`) than the one this node joined as; restart \
-             the node to switch users",
-        ));
+        return Err(bad("the pass is for a different owner than the one this node joined as; restart \
+             the node to switch users"));
     }
     check_owner(&mut **tx, cluster, &next.attributes).await?;
     check_issuer(&next, &issuers::names(tx, cluster).await?)?;

@@ -1,34 +1,62 @@
 //! Implements `meetpoint issuers`, which manages trusted JWT issuers.
 //!
-//! An issuer is an application backend that signs passes, the JWTs that nodes present to join a
-//! cluster.
+//! An issuer is an application backend or a login provider that signs passes, the JWTs that nodes
+//! present to join a cluster.
 
 use std::path::Path;
 
 use meetpoint_io::text_file::read_text;
-use meetpoint_proto::shown::secret_file;
+use meetpoint_proto::shown::{printable, secret_file};
 use meetpoint_proto::url::segment;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::client::{Access, Client};
-use super::{cluster_path, show, show_answer};
-use crate::args::{IssuersArgs, IssuersCommand};
+use super::{answer, cluster_path, show, show_answer};
+use crate::args::{AddIssuerArgs, IssuersArgs, IssuersCommand, ServerArgs};
 use crate::exit::Failure;
+use crate::output;
 use crate::output::table::Table;
 
 #[derive(Deserialize)]
-struct IssuerView {
+pub(super) struct IssuerView {
     name: String,
     issuer: String,
     audience: String,
     keys: Vec<Key>,
     jwks_url: Option<String>,
     jwks_error: Option<String>,
+    node_claim: Option<String>,
+    owner_claim: Option<String>,
+    tags_claim: Option<String>,
+    rooms_claim: Option<String>,
+    name_claim: Option<String>,
+    owner_prefix: Option<String>,
+    #[serde(default)]
+    warnings: Vec<String>,
+}
+
+impl IssuerView {
+    /// Lists the claims that are used instead of the default ones.
+    fn custom_claims(&self) -> Option<String> {
+        let claims = [
+            ("node", "node", &self.node_claim),
+            ("owner", "sub", &self.owner_claim),
+            ("tags", "tags", &self.tags_claim),
+            ("rooms", "rooms", &self.rooms_claim),
+            ("name", "name", &self.name_claim),
+        ];
+        let custom = claims.into_iter().filter_map(|(property, default, claim)| {
+            let claim = claim.as_deref().filter(|claim| *claim != default)?;
+            Some(format!("{property}={}", if claim.is_empty() { "-" } else { claim }))
+        });
+        custom.reduce(|all, next| format!("{all},{next}"))
+    }
 }
 
 #[derive(Deserialize)]
 struct Key {
+    kid: Option<String>,
     algorithm: String,
 }
 
@@ -37,22 +65,7 @@ pub(crate) async fn run(args: IssuersArgs) -> Result<(), Failure> {
     let server = &args.at.server;
     let path = cluster_path(&args.at, "issuers");
     match args.command {
-        IssuersCommand::Add { name, key, jwks_url, issuer, audience } => {
-            let mut body = json!({ "issuer": issuer, "audience": audience, "jwks_url": jwks_url });
-            if let Some(file) = key {
-                let (field, keys) = read_keys(&file)
-                    .map_err(|why| Failure::usage(format!("--key {}: {why}", secret_file(&file))))?;
-                body[field] = keys;
-            }
-            let path = format!("{path}/{}", segment(&name));
-            let added = Client::new(server, Access::Change)?.put(&path, &body).await?;
-            show_answer(server, &added, |added: IssuerView| {
-                format!(
-                    "added issuer {name}; its passes (JWTs) must have the claims iss={:?} and aud={:?}",
-                    added.issuer, added.audience
-                )
-            })
-        }
+        IssuersCommand::Add(issuer) => add(server, &path, &issuer).await,
         IssuersCommand::List => {
             let list = Client::new(server, Access::Read)?.items(&path).await?;
             show_answer(server, &list, table)
@@ -64,13 +77,55 @@ pub(crate) async fn run(args: IssuersArgs) -> Result<(), Failure> {
     }
 }
 
+async fn add(server: &ServerArgs, path: &str, args: &AddIssuerArgs) -> Result<(), Failure> {
+    let mut body = json!(args);
+    // Older servers reject fields that they do not know, even if they are null.
+    if let Some(fields) = body.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+
+    // The API disables a claim with an empty string, but an empty option counts as omitted.
+    for field in ["tags_claim", "rooms_claim", "name_claim"] {
+        if body[field] == "-" {
+            body[field] = json!("");
+        }
+    }
+
+    if let Some(file) = &args.key {
+        let (field, keys) =
+            read_keys(file).map_err(|why| Failure::usage(format!("--key {}: {why}", secret_file(file))))?;
+        body[field] = keys;
+    }
+
+    let path = format!("{path}/{}", segment(&args.name));
+    let response = Client::new(server, Access::Change)?.put(&path, &body).await?;
+    let added: IssuerView = answer::parse(&response)?;
+    show(server, &response, || {
+        format!(
+            "added issuer {}; its passes (JWTs) must have the claims iss={:?} and aud={:?}",
+            args.name, added.issuer, added.audience
+        )
+    })?;
+
+    let effect = if added.keys.is_empty() {
+        "its passes cannot be accepted yet"
+    } else {
+        "the previous keys remain in use"
+    };
+    let fetch_warning =
+        added.jwks_error.map(|error| format!("failed to fetch the issuer's keys, so {effect}: {error}"));
+    for warning in fetch_warning.into_iter().chain(added.warnings) {
+        output::warn(format_args!("warning: {}", printable(&warning)));
+    }
+    Ok(())
+}
+
 /// The request's field for a file's keys, and its value. A private key must not leave this machine.
 fn read_keys(file: &Path) -> Result<(&'static str, Value), String> {
     let text = read_text(file).map_err(|error| error.to_string())?;
     let set = text.trim_start().starts_with('{').then(|| serde_json::from_str::<Value>(&text));
     let set = set.transpose().map_err(|error| error.to_string())?;
-    // The member `d` is the private part of a JWK (RFC 7518, section 6).
-    if text.contains("PRIVATE KEY") || set.as_ref().is_some_and(|set| set.to_string().contains(r#""d":"#)) {
+    if text.contains("PRIVATE KEY") || set.as_ref().is_some_and(has_private_part) {
         return Err("the file contains a private key; provide only the public key, which you can extract \
             with `openssl pkey -pubout`"
             .to_owned());
@@ -78,13 +133,30 @@ fn read_keys(file: &Path) -> Result<(&'static str, Value), String> {
     Ok(set.map_or_else(|| ("public_key", json!(text)), |set| ("jwks", set)))
 }
 
-fn table(issuers: Vec<IssuerView>) -> String {
+/// Looks for the member `d`, which is the private part of a JWK (RFC 7518, section 6).
+fn has_private_part(value: &Value) -> bool {
+    match value {
+        Value::Object(members) => !value["d"].is_null() || members.values().any(has_private_part),
+        Value::Array(items) => items.iter().any(has_private_part),
+        _ => false,
+    }
+}
+
+pub(super) fn table(issuers: Vec<IssuerView>) -> String {
     let mut table = Table::new(&["NAME", "ISSUER", "AUDIENCE", "KEYS"]);
     for view in &issuers {
         let keys: Vec<&str> = view.keys.iter().map(|key| key.algorithm.as_str()).collect();
         table.row([view.name.clone(), view.issuer.clone(), view.audience.clone(), keys.join(",")]);
     }
+
+    let prefix = |view: &IssuerView| view.owner_prefix.clone().filter(|prefix| !prefix.is_empty());
+    let kids = |view: &IssuerView| {
+        view.keys.iter().filter_map(|key| key.kid.clone()).reduce(|all, next| format!("{all},{next}"))
+    };
     table.optional_column("JWKS", issuers.iter().map(|view| view.jwks_url.clone()));
+    table.optional_column("PREFIX", issuers.iter().map(prefix));
+    table.optional_column("CLAIMS", issuers.iter().map(IssuerView::custom_claims));
+    table.optional_column("KID", issuers.iter().map(kids));
     table.optional_column("ERROR", issuers.into_iter().map(|view| view.jwks_error));
     table.to_string()
 }

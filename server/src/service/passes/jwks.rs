@@ -1,172 +1,195 @@
-//! Fetches the public keys of issuers that are configured with a JWKS URL.
+//! Keeps the keys of issuers with a JWKS or discovery URL up to date.
 //!
 //! The most recently fetched keys are stored in the registry, so they remain available during a
-//! backend outage, even after a restart or a leader change.
+//! provider outage, even after a restart or a leader change.
 //!
-//! Fetches are rate limited. If a pass (JWT) is signed with an unknown key, verification waits for
-//! the next fetch instead of failing immediately. Otherwise, an attacker could exhaust the rate
-//! limit with forged passes and cause valid passes to be rejected after a key rotation.
+//! Anyone can present a pass (JWT) with an unknown key, so fetches are rate limited. Such a pass
+//! waits for the next fetch, or gets a temporary error if that would take too long. Forged passes
+//! can therefore delay a key rotation, but cannot cause a new key to be rejected permanently.
 
-use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use meetpoint_io::dial::Dial;
-use meetpoint_io::http::{self, Method, Request};
-use meetpoint_io::tls::client_config_trusting;
-use rustls::pki_types::ServerName;
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::{Instant, sleep_until, timeout};
-use tokio_rustls::TlsConnector;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
-use url::{Host, Position, Url};
 
-use super::keys;
+use super::provider::{self, FetchError, Published};
 use crate::service::{Service, ServiceError};
-use crate::store::issuers::{self, IssuerKey};
+use crate::store::issuers::{self, KeySource};
 
-/// The least time between two requests to one address.
+/// The pause after a fetch that found no new keys, and the longest pause that a pass waits for.
 const FETCH_INTERVAL: Duration = Duration::from_secs(2);
-/// Two requests in a row fit into a node's handshake.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(4);
-/// Passes that wait for one address. Further nodes try again.
+/// The number of fetches without new keys after which [`SLOW_FETCH_INTERVAL`] applies.
+const MAX_MISSES: u32 = 3;
+const SLOW_FETCH_INTERVAL: Duration = Duration::from_secs(30);
+/// Limits how long a `Retry-After` header can keep a withdrawn key in use.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(3_600);
+/// The number of passes that can wait for one source. Additional nodes retry.
 const MAX_WAITING: usize = 128;
-const MAX_BODY_BYTES: usize = 128 << 10;
-const MAX_URL_BYTES: usize = 2_048;
 
-/// A JWKS address, with the state of the requests to it.
+/// A source of keys, and the state of the requests to it.
 pub(crate) struct Jwks {
-    url: String,
+    source: KeySource,
     waiting: Semaphore,
-    /// The start of the last request, and whether it has succeeded. Locked during a request.
-    last: Mutex<Option<(Instant, bool)>>,
-    error: parking_lot::Mutex<Option<String>>,
+    /// Held during a fetch.
+    fetching: Mutex<()>,
+    history: parking_lot::Mutex<History>,
+}
+
+#[derive(Default)]
+struct History {
+    /// When the last fetch started.
+    started: Option<Instant>,
+    /// Whether the last fetch ran to completion and succeeded.
+    has_succeeded: bool,
+    /// The number of fetches since the keys last changed or were refreshed on schedule.
+    misses: u32,
+    error: Option<FetchError>,
+}
+
+impl History {
+    /// Returns the time until the next fetch is allowed.
+    fn delay(&self, now: Instant) -> Duration {
+        let interval = match self.misses {
+            0 => Duration::ZERO,
+            1..MAX_MISSES => FETCH_INTERVAL,
+            _ => SLOW_FETCH_INTERVAL,
+        };
+        let requested = self.error.as_ref().and_then(|error| error.retry_after).unwrap_or_default();
+        let interval = requested.clamp(interval, MAX_RETRY_AFTER);
+        self.started.map_or(Duration::ZERO, |started| (started + interval).saturating_duration_since(now))
+    }
+
+    /// Counts a fetch as a miss in advance, because its caller may be cancelled.
+    const fn start(&mut self, now: Instant) {
+        self.started = Some(now);
+        self.has_succeeded = false;
+        self.misses = self.misses.saturating_add(1);
+    }
+
+    /// Records whether a fetch changed the keys, and logs the first of consecutive failures.
+    fn finish(&mut self, outcome: Result<bool, FetchError>) {
+        match &outcome {
+            Ok(true) => self.misses = 0,
+            Err(error) if self.error.is_none() => {
+                warn!(%error, "failed to fetch issuer keys; continuing with cached keys");
+            }
+            _ => {}
+        }
+        self.has_succeeded = outcome.is_ok();
+        self.error = outcome.err();
+    }
 }
 
 impl Jwks {
-    pub(crate) fn new(url: &str) -> Self {
+    pub(crate) fn new(source: KeySource) -> Self {
         Self {
-            url: url.to_owned(),
+            source,
             waiting: Semaphore::new(MAX_WAITING),
-            last: Mutex::default(),
-            error: parking_lot::Mutex::default(),
+            fetching: Mutex::default(),
+            history: parking_lot::Mutex::default(),
         }
     }
 
-    /// Why the last request has failed.
+    /// Returns the error of the last fetch.
     pub(crate) fn error(&self) -> Option<String> {
-        self.error.lock().clone()
+        self.history.lock().error.as_ref().map(ToString::to_string)
     }
 
-    /// Records the outcome of a request, and logs the first failure in a row.
-    fn note(&self, error: Option<String>) {
-        let mut last = self.error.lock();
-        if let (None, Some(error)) = (&*last, &error) {
-            warn!(url = %self.url, %error, "failed to fetch issuer keys; continuing with cached keys");
-        }
-        *last = error;
+    /// Resets the rate limit after an operator has saved the issuer, which fetches its keys.
+    pub(in crate::service) fn reset(&self, error: Option<FetchError>) {
+        *self.history.lock() = History { error, ..History::default() };
+    }
+
+    /// Returns whether a pass has already caused a fetch that found no new keys.
+    pub(super) fn has_missed(&self) -> bool {
+        let in_progress = u32::from(self.fetching.try_lock().is_err());
+        self.history.lock().misses > in_progress
     }
 }
 
 impl Service {
-    /// Fetches all keys that are in use again, so that a withdrawn key ends.
+    /// Fetches the keys of all issuers, so that withdrawn keys are no longer accepted.
     pub(crate) async fn refresh_all_keys(&self) {
         let known = self.issuers();
-        let mut requests = Vec::new();
+        let requested = Instant::now();
+        let mut fetches = Vec::new();
         for issuer in known.iter() {
-            requests.extend(
-                issuer
-                    .jwks
-                    .as_ref()
-                    .filter(|_| !issuer.row.keys.is_empty())
-                    .map(|jwks| self.refresh_keys(jwks)),
-            );
+            let Some(jwks) = &issuer.jwks else { continue };
+            fetches.push(async move {
+                jwks.history.lock().misses = 0;
+                if self.refresh_keys(requested, jwks).await.is_ok() {
+                    jwks.history.lock().misses = 0;
+                }
+            });
         }
-        join_all(requests).await;
+        join_all(fetches).await;
     }
 
-    /// Waits for a request that begins after this call. Concurrent callers share it.
-    pub(super) async fn refresh_keys(&self, jwks: &Jwks) -> Result<(), ServiceError> {
-        let asked = Instant::now();
+    /// Waits for a fetch that starts after `requested`. Concurrent callers share it.
+    pub(super) async fn refresh_keys(&self, requested: Instant, jwks: &Jwks) -> Result<(), ServiceError> {
         let _waiting = jwks.waiting.try_acquire().map_err(|_| ServiceError::KeysUnavailable)?;
-        let mut last = jwks.last.lock().await;
-        match *last {
-            Some((begun, has_succeeded)) if begun > asked => {
-                return has_succeeded.then_some(()).ok_or(ServiceError::KeysUnavailable);
+        let _fetching = jwks.fetching.lock().await;
+
+        let is_stale = jwks.history.lock().started.is_none_or(|started| started <= requested);
+        if is_stale {
+            let delay = jwks.history.lock().delay(Instant::now());
+            if delay > FETCH_INTERVAL {
+                let throttled = ServiceError::UnknownKey { retry_s: delay.as_secs() };
+                return Err(if jwks.error().is_some() { ServiceError::KeysUnavailable } else { throttled });
             }
-            Some((begun, _)) => sleep_until(begun + FETCH_INTERVAL).await,
-            None => {}
+            sleep(delay).await;
+
+            jwks.history.lock().start(Instant::now());
+            let outcome = self.update_keys(jwks.source.clone()).await;
+            jwks.history.lock().finish(outcome);
         }
-        // The request counts even if its caller goes away.
-        let (_, has_succeeded) = last.insert((Instant::now(), false));
-        let error = self.update_keys(jwks.url.clone()).await.err();
-        *has_succeeded = error.is_none();
-        jwks.note(error);
-        has_succeeded.then_some(()).ok_or(ServiceError::KeysUnavailable)
+        jwks.history.lock().has_succeeded.then_some(()).ok_or(ServiceError::KeysUnavailable)
     }
 
-    async fn update_keys(&self, url: String) -> Result<(), String> {
-        let fetched = timeout(FETCH_TIMEOUT, fetch(&url))
-            .await
-            .map_err(|_| format!("request timed out after {FETCH_TIMEOUT:?}"))?;
-        let keys = fetched.map_err(|error| error.to_string())?;
-        if self
-            .issuers()
-            .iter()
-            .all(|known| known.row.jwks_url.as_ref() != Some(&url) || known.row.keys == keys)
-        {
-            return Ok(());
+    /// Fetches and stores the keys. Returns whether they have changed.
+    async fn update_keys(&self, source: KeySource) -> Result<bool, FetchError> {
+        let Published { jwks_url, keys, .. } = provider::fetch(&source).await?;
+        let is_changed = self.issuers().iter().map(|known| &known.row).any(|row| {
+            // Some providers list their keys in a different order each time.
+            let has_same_keys = row.keys.iter().all(|key| keys.contains(key))
+                && keys.iter().all(|key| row.keys.contains(key));
+            row.key_source().as_ref() == Some(&source)
+                && !(has_same_keys && row.jwks_url.as_ref() == Some(&jwks_url))
+        });
+
+        if is_changed {
+            let url = jwks_url.clone();
+            let work = self.store.write(move |tx| {
+                Box::pin(async move { issuers::set_fetched(tx, &source, &url, &keys).await })
+            });
+            work.await.map_err(|error| FetchError::new(&jwks_url, error))?;
         }
-        let work =
-            self.store.write(move |tx| Box::pin(async move { issuers::set_fetched(tx, &url, &keys).await }));
-        work.await.map_err(|error| error.to_string())
+        Ok(is_changed)
     }
 }
 
-/// Checks a JWKS address. Without TLS, anybody on the way could sign passes.
-pub(crate) fn parse_url(text: &str) -> Result<Url, &'static str> {
-    let is_allowed = |url: &Url| {
-        let is_local = match url.host() {
-            Some(Host::Ipv4(ip)) => ip.is_loopback(),
-            Some(Host::Ipv6(ip)) => ip.is_loopback(),
-            host => host == Some(Host::Domain("localhost")),
-        };
-        let is_protected = url.scheme() == "https" || (url.scheme() == "http" && is_local);
-        is_protected && url.username().is_empty() && url.password().is_none() && text.len() <= MAX_URL_BYTES
-    };
-    Url::parse(text).ok().filter(is_allowed).ok_or(
-        "expected an https:// URL without a username or password (http:// is allowed only for localhost)",
-    )
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-async fn fetch(url: &str) -> Result<Vec<IssuerKey>, Box<dyn Error + Send + Sync>> {
-    let url = parse_url(url)?;
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    let port = url.port_or_known_default().unwrap_or_default();
-    let request = Request::new(
-        Method::GET,
-        &url[Position::BeforeHost..Position::AfterPort],
-        &url[Position::BeforePath..Position::AfterQuery],
-    )
-    .header("User-Agent", concat!("meetpoint/", env!("CARGO_PKG_VERSION")))
-    .close();
-    let response = if url.scheme() == "https" {
-        let config = tokio::task::spawn_blocking(|| client_config_trusting(Vec::new())).await??;
-        let name = ServerName::try_from(host.to_owned())?;
-        let tcp = Dial::new(host, port).connect(true).await?.stream;
-        let tls = TlsConnector::from(Arc::new(config)).connect(name, tcp).await?;
-        http::exchange(tls, &request, MAX_BODY_BYTES).await?
-    } else {
-        let tcp = Dial::new(host, port).direct().await?;
-        http::exchange(tcp, &request, MAX_BODY_BYTES).await?
-    };
-    if !response.status.is_success() {
-        return Err(format!(
-            "the backend responded with {}; check the URL (redirects are not followed)",
-            response.status
-        )
-        .into());
+    #[test]
+    fn fetches_slow_down_until_the_keys_change() {
+        let limited = |retry_after| Err(FetchError { message: String::new(), retry_after });
+        let now = Instant::now();
+        let mut history = History::default();
+        for (outcome, delay_s) in [
+            (Ok(false), 2),
+            (limited(None), 2),
+            (Ok(false), 30),
+            (limited(Some(Duration::from_secs(90))), 90),
+            (limited(Some(Duration::MAX)), 3_600),
+            (Ok(true), 0),
+        ] {
+            history.start(now);
+            history.finish(outcome);
+            assert_eq!(history.delay(now), Duration::from_secs(delay_s));
+        }
     }
-    Ok(keys::from_jwks(&serde_json::from_slice(&response.body).unwrap_or_default())?)
 }

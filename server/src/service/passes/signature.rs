@@ -5,27 +5,47 @@
 
 use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::Algorithm;
-use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey, VerificationAlgorithm,
-};
+use ring::signature::{self, UnparsedPublicKey, VerificationAlgorithm};
 
 use crate::store::issuers::IssuerKey;
 
-/// The signature scheme of an algorithm that passes may use.
-pub(super) fn scheme(algorithm: Algorithm) -> Option<&'static dyn VerificationAlgorithm> {
-    match algorithm {
-        Algorithm::EdDSA => Some(&ED25519),
-        Algorithm::ES256 => Some(&ECDSA_P256_SHA256_FIXED),
-        Algorithm::RS256 => Some(&RSA_PKCS1_2048_8192_SHA256),
-        _ => None,
+/// Parses the `alg` of a JWT or a key. Returns `None` if passes cannot use that algorithm.
+pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
+    // RFC 9864 introduced this name, and WebCrypto uses it.
+    if name == "Ed25519" {
+        return Some(Algorithm::EdDSA);
     }
+    name.parse().ok().filter(|algorithm| scheme(*algorithm).is_some())
 }
 
-/// Whether this key has signed the JWT.
-pub(super) fn verify(jwt: &str, key: &IssuerKey) -> bool {
+/// Returns whether a key may verify signatures of this algorithm.
+pub(super) fn supports(key: &IssuerKey, algorithm: Algorithm) -> bool {
+    use Algorithm::{PS256, PS384, PS512, RS256, RS384, RS512};
+    key.algorithm == algorithm
+        || (key.is_any_rsa && matches!(algorithm, RS256 | RS384 | RS512 | PS256 | PS384 | PS512))
+}
+
+/// Returns whether the JWT was signed with this algorithm and key.
+pub(super) fn verify(jwt: &str, algorithm: Algorithm, key: &IssuerKey) -> bool {
     let Some((message, signature)) = jwt.rsplit_once('.') else { return false };
     let Ok(signature) = BASE64URL_NOPAD.decode(signature.as_bytes()) else { return false };
-    scheme(key.algorithm).is_some_and(|scheme| {
-        UnparsedPublicKey::new(scheme, &key.bytes).verify(message.as_bytes(), &signature).is_ok()
-    })
+    supports(key, algorithm)
+        && scheme(algorithm).is_some_and(|scheme| {
+            UnparsedPublicKey::new(scheme, &key.bytes).verify(message.as_bytes(), &signature).is_ok()
+        })
+}
+
+fn scheme(algorithm: Algorithm) -> Option<&'static dyn VerificationAlgorithm> {
+    match algorithm {
+        Algorithm::EdDSA => Some(&signature::ED25519),
+        Algorithm::ES256 => Some(&signature::ECDSA_P256_SHA256_FIXED),
+        Algorithm::ES384 => Some(&signature::ECDSA_P384_SHA384_FIXED),
+        Algorithm::RS256 => Some(&signature::RSA_PKCS1_2048_8192_SHA256),
+        Algorithm::RS384 => Some(&signature::RSA_PKCS1_2048_8192_SHA384),
+        Algorithm::RS512 => Some(&signature::RSA_PKCS1_2048_8192_SHA512),
+        Algorithm::PS256 => Some(&signature::RSA_PSS_2048_8192_SHA256),
+        Algorithm::PS384 => Some(&signature::RSA_PSS_2048_8192_SHA384),
+        Algorithm::PS512 => Some(&signature::RSA_PSS_2048_8192_SHA512),
+        _ => None,
+    }
 }

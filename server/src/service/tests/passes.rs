@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::service::passes::keys;
-use crate::store::issuers::{IssuerKey, IssuerRow};
+use crate::store::issuers::{ClaimMapping, IssuerKey, IssuerRow};
 
 const NOW_S: u64 = NOW.0 as u64 / 1000;
 const END: UnixMs = UnixMs(NOW.0 + 60_000);
@@ -25,6 +25,8 @@ async fn register_issuer(service: &Service, keys: Vec<IssuerKey>) -> Result<(), 
         audience: "meetpoint:default".into(),
         jwks_url: None,
         keys,
+        oidc_url: None,
+        mapping: ClaimMapping::default(),
     };
     service.put_issuer(NOW, Actor::SERVER, &cluster, row).await
 }
@@ -32,9 +34,12 @@ async fn register_issuer(service: &Service, keys: Vec<IssuerKey>) -> Result<(), 
 async fn with_issuer() -> (Service, TempDir) {
     let (service, dir) = service(EffectiveNetwork::Private).await;
     let bytes = SigningKey::from_bytes(&BACKEND).verifying_key().to_bytes().to_vec();
-    register_issuer(&service, vec![IssuerKey { kid: None, algorithm: Algorithm::EdDSA, bytes }])
-        .await
-        .unwrap();
+    register_issuer(
+        &service,
+        vec![IssuerKey { kid: None, algorithm: Algorithm::EdDSA, is_any_rsa: false, bytes }],
+    )
+    .await
+    .unwrap();
     (service, dir)
 }
 
@@ -75,9 +80,36 @@ async fn each_algorithm_verifies_with_its_key_as_pem_or_jwk() {
 }
 
 #[tokio::test]
+async fn a_key_is_limited_to_its_algorithm_and_purpose() {
+    let (service, _dir) = with_issuer().await;
+    let mut pss = serde_json::from_str::<Vec<Value>>(include_str!("passes.json")).unwrap().pop().unwrap();
+    for (algorithm, is_accepted) in [("PS256", true), ("RS256", false)] {
+        pss["jwk"]["alg"] = json!(algorithm);
+        register_issuer(&service, keys::from_jwks(&pss["jwk"]).unwrap()).await.unwrap();
+        assert_eq!(service.verify_relay_pass(NOW, pss["pass"].as_str().unwrap()).await.is_ok(), is_accepted);
+    }
+
+    pss["jwk"]["key_ops"] = json!(["encrypt"]);
+    assert!(keys::from_jwks(&pss["jwk"]).is_err());
+}
+
+#[tokio::test]
+async fn a_claim_mapping_requires_upgraded_servers() {
+    let (service, _dir) = with_issuer().await;
+    older_schema::set_common_schema(&service.store, 20).await.unwrap();
+    let cluster = service.cluster(CLUSTER).unwrap();
+    let mut row = service.issuers()[0].row.clone();
+    service.put_issuer(NOW, Actor::SERVER, &cluster, row.clone()).await.unwrap();
+
+    row.mapping.owner_prefix = "app:".to_owned();
+    let outcome = service.put_issuer(NOW, Actor::SERVER, &cluster, row).await;
+    assert!(matches!(outcome, Err(ServiceError::OlderServers)));
+}
+
+#[tokio::test]
 async fn custom_header_parameters_are_ignored() {
     let (service, _dir) = with_issuer().await;
-    let header = json!({ "alg": "EdDSA", "ver": 2, "app": { "beta": true } });
+    let header = json!({ "alg": "Ed25519", "kid": 1, "ver": 2, "app": { "beta": true } });
     code(&service, NOW, showing(signed(&header, &json!({})))).await.unwrap();
 }
 
@@ -101,7 +133,7 @@ async fn refusal_names_the_wrong_claim() {
         ("iss", json!("other")),
         ("aud", json!("meetpoint:other")),
         ("aud", Value::Null),
-        ("sub", json!(42)),
+        ("sub", json!(4.2)),
         ("exp", Value::Null),
         ("exp", json!(END.0)),
         ("nbf", json!(NOW_S + 61)),
@@ -109,9 +141,6 @@ async fn refusal_names_the_wrong_claim() {
         ("iat", json!(NOW_S + 61)),
         ("node", Value::Null),
         ("node", json!(bare(2, "b").node)),
-        ("name", json!("Ann Lee")),
-        ("tags", json!(["a b"])),
-        ("rooms", json!(["a*b"])),
     ] {
         let (found, detail) = code(&service, NOW, showing(pass(&json!({ claim: value })))).await.unwrap_err();
         assert!(found == Code::BadPass && detail.contains(&format!("`{claim}`")), "{claim}: {detail}");

@@ -11,35 +11,63 @@ use utoipa::ToSchema;
 use crate::http::App;
 use crate::http::middleware::extract::{Admin, Body, Path, Reader};
 use crate::http::middleware::problem::{Problem, ProblemCode};
-use crate::service::passes::{jwks, keys};
+use crate::service::passes::provider::{self, FetchError};
+use crate::service::passes::{default_audience, keys};
 use crate::service::{Cluster, Issuer, ServiceError};
-use crate::store::issuers::{IssuerKey, IssuerRow};
+use crate::store::issuers::{ClaimMapping, IssuerKey, IssuerRow};
 use crate::util::clock::UnixMs;
 
-/// The longest `issuer` or `audience`, in characters.
+/// The maximum length of `issuer`, `audience` and the name of a claim, in characters.
 const MAX_CLAIM_LEN: usize = 255;
+/// The maximum length of an owner prefix, which leaves room for the user's ID.
+const MAX_PREFIX_LEN: usize = 63;
 
 /// The configuration of an issuer.
 ///
-/// Set exactly one of `public_key`, `jwks` and `jwks_url`. An issuer can have up to 16 keys, which
-/// must be Ed25519, P-256 or RSA keys.
+/// Set exactly one of `public_key`, `jwks`, `jwks_url` and `oidc_url`. An issuer can have up to 16
+/// keys, which must be Ed25519, P-256, P-384 or RSA keys. To select a nested claim, separate the
+/// levels with dots, as in `realm_access.roles`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewIssuer {
-    /// The expected value of the `iss` claim. Defaults to the issuer's name.
+    /// The expected value of the `iss` claim. Defaults to the `issuer` of the discovery document,
+    /// or else to the issuer's name.
     #[schema(min_length = 1, max_length = 255)]
     issuer: Option<String>,
     /// The expected value of the `aud` claim. Defaults to `meetpoint:CLUSTER`.
     #[schema(min_length = 1, max_length = 255)]
     audience: Option<String>,
-    /// One or more PEM-encoded public keys.
+    /// One or more PEM-encoded public keys, or a certificate.
     public_key: Option<String>,
     /// The public keys as a JWK Set (RFC 7517).
     #[schema(value_type = Option<Object>)]
     jwks: Option<Value>,
-    /// The HTTPS URL of a JWK Set. The server first fetches it when it receives a pass signed with
-    /// an unknown key, and then refreshes it every five minutes.
+    /// The HTTPS URL of a JWK Set. The server fetches it immediately, every five minutes, and when
+    /// a pass is signed with an unknown key. If the first request fails, the issuer is still saved,
+    /// and the response contains `jwks_error`.
     jwks_url: Option<String>,
+    /// The issuer URL of an OIDC provider, or the URL of its discovery document. The issuer is only
+    /// saved if the server can fetch the document and the keys.
+    oidc_url: Option<String>,
+    /// The claim that must contain the node's ID. Defaults to `node`. Use `nonce` for ID tokens.
+    #[schema(min_length = 1, max_length = 255)]
+    node_claim: Option<String>,
+    /// The claim that identifies the user. Defaults to `sub`.
+    #[schema(min_length = 1, max_length = 255)]
+    owner_claim: Option<String>,
+    /// The claim that lists the node's tags, or an empty string for none. Defaults to `tags`.
+    #[schema(max_length = 255)]
+    tags_claim: Option<String>,
+    /// The claim that lists the allowed rooms, or an empty string for none. Defaults to `rooms`.
+    #[schema(max_length = 255)]
+    rooms_claim: Option<String>,
+    /// The claim that contains the node's name, or an empty string for none. Defaults to none if
+    /// `oidc_url` is set or `node_claim` is `nonce`, and to `name` otherwise.
+    #[schema(max_length = 255)]
+    name_claim: Option<String>,
+    /// Text to prepend to each owner, which keeps the users of different issuers apart.
+    #[schema(max_length = 63)]
+    owner_prefix: Option<String>,
 }
 
 /// An application backend that signs passes (JWTs), which nodes use to join the cluster.
@@ -57,6 +85,22 @@ pub(crate) struct IssuerView {
     jwks_url: Option<String>,
     /// The error from the most recent request to `jwks_url`, if that request failed.
     jwks_error: Option<String>,
+    /// The URL of the OIDC discovery document, if one is configured.
+    oidc_url: Option<String>,
+    /// The claim that must contain the node's ID.
+    node_claim: String,
+    /// The claim that identifies the user.
+    owner_claim: String,
+    /// The claim that lists the node's tags, or an empty string for none.
+    tags_claim: String,
+    /// The claim that lists the allowed rooms, or an empty string for none.
+    rooms_claim: String,
+    /// The claim that contains the node's name, or an empty string for none.
+    name_claim: String,
+    /// The text that is prepended to each owner.
+    owner_prefix: String,
+    /// Possible mistakes in the configuration, such as a missing owner prefix.
+    warnings: Vec<String>,
 }
 
 /// One of an issuer's public keys.
@@ -64,7 +108,8 @@ pub(crate) struct IssuerView {
 pub(crate) struct IssuerKeyView {
     /// The key's ID in the JWK Set.
     kid: Option<String>,
-    /// The signature algorithm: `EdDSA`, `ES256` or `RS256`.
+    /// The signature algorithm, such as `EdDSA` or `ES256`. An RSA key that does not specify one is
+    /// listed as `RS256`, and also accepts the other RSA algorithms.
     algorithm: String,
 }
 
@@ -75,60 +120,123 @@ pub(crate) struct IssuerList {
     items: Vec<IssuerView>,
 }
 
-impl From<&Issuer> for IssuerView {
-    fn from(known: &Issuer) -> Self {
-        let IssuerRow { name, issuer, audience, jwks_url, keys, .. } = known.row.clone();
+impl IssuerView {
+    fn new(known: &Issuer, all: &[Issuer]) -> Self {
+        let IssuerRow { name, issuer, audience, jwks_url, keys, oidc_url, mapping, .. } = known.row.clone();
         let view = |key: IssuerKey| IssuerKeyView { kid: key.kid, algorithm: format!("{:?}", key.algorithm) };
-        let jwks_error = known.jwks.as_ref().and_then(|jwks| jwks.error());
-        Self { name, issuer, audience, keys: keys.into_iter().map(view).collect(), jwks_url, jwks_error }
+        Self {
+            name,
+            issuer,
+            audience,
+            keys: keys.into_iter().map(view).collect(),
+            jwks_url,
+            jwks_error: known.jwks.as_ref().and_then(|jwks| jwks.error()),
+            oidc_url,
+            node_claim: mapping.node,
+            owner_claim: mapping.owner,
+            tags_claim: mapping.tags,
+            rooms_claim: mapping.rooms,
+            name_claim: mapping.name,
+            owner_prefix: mapping.owner_prefix,
+            warnings: known.owner_warnings(all),
+        }
     }
 }
 
 impl NewIssuer {
-    fn check(self, cluster: &Cluster, name: &str) -> Result<IssuerRow, String> {
+    fn check(&self, cluster: &Cluster, name: &str) -> Result<IssuerRow, String> {
         name.parse::<NodeName>().map_err(|error| format!("name: {error}"))?;
-        let issuer = self.issuer.unwrap_or_else(|| name.to_owned());
-        let audience = self.audience.unwrap_or_else(|| format!("meetpoint:{}", cluster.name));
-        for (field, text) in [("issuer", &issuer), ("audience", &audience)] {
-            if !(1..=MAX_CLAIM_LEN).contains(&text.chars().count()) || text.contains(char::is_control) {
-                return Err(format!(
-                    "{field}: must be 1 to {MAX_CLAIM_LEN} characters long, with no control characters"
-                ));
-            }
-        }
-        let url = self
-            .jwks_url
-            .as_deref()
-            .map(jwks::parse_url)
-            .transpose()
-            .map_err(|why| format!("jwks_url: {why}"))?;
-        let keys = match (&self.public_key, &self.jwks, &url) {
-            (Some(pem), None, None) => keys::from_pem(pem).map_err(|why| format!("public_key: {why}"))?,
-            (None, Some(set), None) => keys::from_jwks(set).map_err(|why| format!("jwks: {why}"))?,
-            (None, None, Some(_)) => Vec::new(),
-            _ => return Err("exactly one of `public_key`, `jwks` and `jwks_url` must be set".to_owned()),
-        };
-        if keys.is_empty() && url.is_none() {
-            return Err(keys::EXPECTED.to_owned());
-        }
-        Ok(IssuerRow {
+        let audience = self.audience.clone().unwrap_or_else(|| default_audience(&cluster.name));
+        let mut row = IssuerRow {
             cluster: cluster.id,
             name: name.to_owned(),
-            issuer,
-            audience,
-            jwks_url: url.map(String::from),
-            keys,
+            issuer: checked("issuer", self.issuer.as_deref().unwrap_or(name), 1, MAX_CLAIM_LEN)?,
+            audience: checked("audience", &audience, 1, MAX_CLAIM_LEN)?,
+            jwks_url: None,
+            keys: Vec::new(),
+            oidc_url: None,
+            mapping: self.mapping()?,
+        };
+
+        match (&self.public_key, &self.jwks, &self.jwks_url, &self.oidc_url) {
+            (Some(pem), None, None, None) => {
+                row.keys = keys::from_pem(pem).map_err(|why| format!("public_key: {why}"))?;
+            }
+            (None, Some(set), None, None) => {
+                row.keys = keys::from_jwks(set).map_err(|why| format!("jwks: {why}"))?;
+            }
+            (None, None, Some(url), None) => {
+                row.jwks_url =
+                    Some(provider::parse_url(url).map_err(|why| format!("jwks_url: {why}"))?.into());
+            }
+            (None, None, None, Some(url)) => {
+                row.oidc_url =
+                    Some(provider::discovery_url(url).map_err(|why| format!("oidc_url: {why}"))?.into());
+            }
+            _ => {
+                return Err(
+                    "exactly one of `public_key`, `jwks`, `jwks_url` and `oidc_url` must be set".to_owned()
+                );
+            }
+        }
+        Ok(row)
+    }
+
+    fn mapping(&self) -> Result<ClaimMapping, String> {
+        let uses_id_tokens = self.node_claim.as_deref() == Some("nonce");
+        if uses_id_tokens && self.oidc_url.is_some() && self.audience.is_none() {
+            return Err(
+                "audience: to accept ID tokens, set --audience to your application's client ID".to_owned()
+            );
+        }
+
+        let mut default = ClaimMapping::default();
+        if uses_id_tokens || self.oidc_url.is_some() {
+            // In OpenID Connect, `name` is a person's name, which is neither unique nor verified.
+            default.name.clear();
+        }
+
+        let claim = |field, given: &Option<String>, default: &str, min_len| {
+            checked(field, given.as_deref().unwrap_or(default), min_len, MAX_CLAIM_LEN)
+        };
+        let prefix = self.owner_prefix.as_deref().unwrap_or_default();
+        Ok(ClaimMapping {
+            node: claim("node_claim", &self.node_claim, &default.node, 1)?,
+            owner: claim("owner_claim", &self.owner_claim, &default.owner, 1)?,
+            tags: claim("tags_claim", &self.tags_claim, &default.tags, 0)?,
+            rooms: claim("rooms_claim", &self.rooms_claim, &default.rooms, 0)?,
+            name: claim("name_claim", &self.name_claim, &default.name, 0)?,
+            owner_prefix: checked("owner_prefix", prefix, 0, MAX_PREFIX_LEN)?,
         })
+    }
+
+    /// Completes the row with what the issuer publishes. A failing `jwks_url` is returned instead
+    /// of being rejected, because a backend may register itself before it starts listening.
+    async fn fetch_into(&self, row: &mut IssuerRow) -> Result<Option<FetchError>, String> {
+        let Some(source) = row.key_source() else { return Ok(None) };
+        let published = match provider::fetch(&source).await {
+            Ok(published) => published,
+            Err(error) if row.oidc_url.is_none() => return Ok(Some(error)),
+            Err(error) => return Err(format!("oidc_url: failed to read {error}")),
+        };
+
+        if let (Some(url), Some(issuer), None) = (&row.oidc_url, &published.issuer, &self.issuer) {
+            row.issuer = checked("issuer", issuer, 1, MAX_CLAIM_LEN)?;
+            provider::check_discovered_issuer(url, issuer).map_err(|why| format!("oidc_url: {why}"))?;
+        }
+        row.jwks_url = Some(published.jwks_url);
+        row.keys = published.keys;
+        Ok(None)
     }
 }
 
-fn views(app: &App, cluster: &Cluster) -> Vec<IssuerView> {
-    app.service
-        .issuers()
-        .iter()
-        .filter(|issuer| issuer.row.cluster == cluster.id)
-        .map(IssuerView::from)
-        .collect()
+fn checked(field: &str, text: &str, min_len: usize, max_len: usize) -> Result<String, String> {
+    if !(min_len..=max_len).contains(&text.chars().count()) || text.contains(char::is_control) {
+        return Err(format!(
+            "{field}: must be {min_len} to {max_len} characters long, with no control characters"
+        ));
+    }
+    Ok(text.to_owned())
 }
 
 /// List issuers
@@ -147,7 +255,9 @@ pub(crate) async fn list(
     Path(cluster): Path<String>,
 ) -> Result<Json<IssuerList>, Problem> {
     let cluster = app.service.cluster(&cluster)?;
-    Ok(Json(IssuerList { items: views(&app, &cluster) }))
+    let all = app.service.issuers();
+    let own = all.iter().filter(|known| known.row.cluster == cluster.id);
+    Ok(Json(IssuerList { items: own.map(|known| IssuerView::new(known, &all)).collect() }))
 }
 
 /// Create or replace an issuer
@@ -168,14 +278,16 @@ pub(crate) async fn put(
     Body(body): Body<NewIssuer>,
 ) -> Result<Json<IssuerView>, Problem> {
     let cluster = app.service.cluster(&cluster)?;
-    let row = body.check(&cluster, &name).map_err(|detail| Problem::new(ProblemCode::Invalid, detail))?;
+    let invalid = |detail: String| Problem::new(ProblemCode::Invalid, detail);
+    let mut row = body.check(&cluster, &name).map_err(invalid)?;
+    let fetch_error = body.fetch_into(&mut row).await.map_err(invalid)?;
     app.service.put_issuer(UnixMs::now(), actor, &cluster, row).await?;
-    Ok(Json(
-        views(&app, &cluster)
-            .into_iter()
-            .find(|view| view.name == name)
-            .ok_or(ServiceError::UnknownIssuer)?,
-    ))
+
+    let all = app.service.issuers();
+    let saved = all.iter().find(|known| known.row.cluster == cluster.id && known.row.name == name);
+    let saved = saved.ok_or(ServiceError::UnknownIssuer)?;
+    saved.set_fetch_error(fetch_error);
+    Ok(Json(IssuerView::new(saved, &all)))
 }
 
 /// Remove an issuer

@@ -6,8 +6,9 @@ use utoipa::openapi::{OpenApi, RefOr, Schema};
 /// Adds `oneOf` or `anyOf` to the request bodies that require a choice between fields.
 pub(super) fn describe(contract: &mut OpenApi) {
     // The type is repeated because a field that is `null` counts as omitted.
-    let key_sources = [("public_key", "string"), ("jwks", "object"), ("jwks_url", "string")]
-        .map(|(field, kind)| json!({ "properties": { field: { "type": kind } }, "required": [field] }));
+    let key_sources =
+        [("public_key", "string"), ("jwks", "object"), ("jwks_url", "string"), ("oidc_url", "string")]
+            .map(|(field, kind)| json!({ "properties": { field: { "type": kind } }, "required": [field] }));
     let assertions = ["allow", "deny"]
         .map(|field| json!({ "properties": { field: { "minItems": 1 } }, "required": [field] }));
 

@@ -1,0 +1,206 @@
+//! Reads a node's ID, owner, tags, rooms and name from the claims that its issuer has chosen.
+//!
+//! An invalid ID or owner rejects the pass (JWT). Invalid tags, rooms and names only produce
+//! warnings: they often come from a directory that the application does not control, and ignoring
+//! them never grants additional access. Messages are logged, so they never include claim values.
+
+use meetpoint_proto::access::{
+    Attributes, InvalidName, MAX_PASS_ROOMS, MAX_TAGS, Rules, check_room_pattern, check_tag,
+};
+use meetpoint_proto::{NodeId, NodeName};
+use serde_json::Value;
+
+use super::claims::bad;
+use super::keys::identifier;
+use crate::service::ServiceError;
+use crate::store::issuers::ClaimMapping;
+
+/// Applies a mapping to the payload of a verified pass.
+pub(super) struct ClaimReader<'a> {
+    mapping: &'a ClaimMapping,
+    payload: &'a Value,
+    pub(super) warnings: Vec<String>,
+}
+
+impl<'a> ClaimReader<'a> {
+    pub(super) const fn new(mapping: &'a ClaimMapping, payload: &'a Value) -> Self {
+        Self { mapping, payload, warnings: Vec::new() }
+    }
+
+    /// Returns the node that the pass is bound to.
+    pub(super) fn node(&self) -> Option<NodeId> {
+        find(self.payload, &self.mapping.node)?.as_str()?.parse().ok()
+    }
+
+    /// Explains why the pass is not bound to a node, which is described by `expected`.
+    pub(super) fn binding_error(&self, expected: &str) -> String {
+        let claim = &self.mapping.node;
+        let hint = match (claim.as_str(), find(self.payload, claim)) {
+            ("nonce", Some(_)) => "; use the ID as the nonce of the login request",
+            ("nonce", None) => {
+                ", but is missing; log in with the ID as the nonce (access tokens and some refreshed ID \
+                 tokens have none)"
+            }
+            (_, Some(_)) => "",
+            (_, None) if self.payload["nonce"].is_string() => {
+                ", but is missing; to use an ID token, add the issuer with --node-claim nonce"
+            }
+            (_, None) => ", but is missing",
+        };
+        format!("`{claim}` must match {expected}{hint}")
+    }
+
+    /// Returns whether the pass is for relay credentials. A node's pass never is, so that it
+    /// remains useless without the node's key.
+    pub(super) fn is_for_relay(&self) -> bool {
+        self.payload["relay"] == true && self.payload["node"].is_null() && self.node().is_none()
+    }
+
+    pub(super) fn owner(&mut self) -> Result<String, ServiceError> {
+        let ClaimMapping { owner: claim, owner_prefix, .. } = self.mapping;
+        let user = find(self.payload, claim).ok_or_else(|| {
+            bad(format!(
+                "`{claim}` is missing; add it to the token, or choose another claim with --owner-claim"
+            ))
+        })?;
+        let user = identifier(user).filter(|user| !user.is_empty());
+        let user = user.ok_or_else(|| bad(format!("`{claim}` must be a non-empty string or an integer")))?;
+        if claim.ends_with("email") {
+            self.check_email(claim)?;
+        }
+
+        let owner = format!("{owner_prefix}{user}");
+        Attributes::new(Some(owner.clone()), Vec::new())
+            .map_err(|error| bad(format!("`{claim}`: {error}")))?;
+        Ok(owner)
+    }
+
+    /// Many providers let a user enter any address, including that of another user.
+    fn check_email(&mut self, claim: &str) -> Result<(), ServiceError> {
+        match find(self.payload, &format!("{claim}_verified")).or_else(|| find(self.payload, "email_verified")) {
+            Some(verified) if *verified == true || verified == "true" => {}
+            Some(_) => {
+                return Err(bad(format!(
+                    "`{claim}` cannot be the owner because `email_verified` is not true; verify the \
+                     address with the provider"
+                )));
+            }
+            None => self.warnings.push(format!(
+                "`email_verified` is missing; use `{claim}` as the owner only if users cannot choose it freely"
+            )),
+        }
+        Ok(())
+    }
+
+    /// Returns as many tags as a node can have, preferring those that the rules use.
+    pub(super) fn tags(&mut self, rules: Option<&Rules>) -> Vec<String> {
+        let claim = &self.mapping.tags;
+        let mut tags = self.list(claim, "tags", check_tag);
+        let fits = |tags: &[String]| Attributes::new(None, tags.to_vec()).is_ok();
+        if fits(&tags) {
+            return tags;
+        }
+
+        let total = tags.len();
+        tags.sort_by_cached_key(|tag| !rules.is_some_and(|rules| rules.uses_tag(tag)));
+        tags.truncate(MAX_TAGS);
+        while !fits(&tags) {
+            tags.pop();
+        }
+        self.warnings.push(format!(
+            "only {} of the {total} tags in `{claim}` fit; those that the rules use were kept first",
+            tags.len()
+        ));
+        tags
+    }
+
+    pub(super) fn rooms(&mut self) -> Vec<String> {
+        let claim = &self.mapping.rooms;
+        let mut rooms = self.list(claim, "rooms", check_room_pattern);
+        if rooms.len() > MAX_PASS_ROOMS {
+            self.warnings.push(format!(
+                "only the first {MAX_PASS_ROOMS} of the {} rooms in `{claim}` apply; use a wildcard or a rule", rooms.len()
+            ));
+            rooms.truncate(MAX_PASS_ROOMS);
+        }
+        rooms
+    }
+
+    pub(super) fn name(&mut self) -> Option<NodeName> {
+        let claim = &self.mapping.name;
+        let text = self.optional(claim, "name")?.as_str();
+        let name = text
+            .filter(|text| text.to_ascii_lowercase().parse::<NodeId>().is_err())
+            .and_then(|text| text.parse().ok());
+        if name.is_none() {
+            self.warnings.push(format!(
+                "`{claim}` is ignored because it is not a node name (up to 63 letters, digits, '.', '_' or \
+                 '-', and not a node ID)"
+            ));
+        }
+        name
+    }
+
+    /// Looks up an optional claim, and warns if the operator has chosen one that is missing.
+    fn optional(&mut self, claim: &str, default: &str) -> Option<&'a Value> {
+        if claim.is_empty() {
+            return None;
+        }
+
+        let value = find(self.payload, claim);
+        if value.is_none() && claim != default {
+            let hint = match self.payload["_claim_names"].get(claim) {
+                Some(_) => {
+                    "the provider replaced it with a link, usually because the user has too many groups"
+                }
+                None => "check the scopes of the login request and the provider's settings",
+            };
+            self.warnings.push(format!("`{claim}` is missing; {hint}"));
+        }
+        value
+    }
+
+    /// Reads a single value, an array, or the keys of an object of objects (Zitadel's roles).
+    fn list(
+        &mut self,
+        claim: &str,
+        default: &str,
+        check: fn(&str) -> Result<(), InvalidName>,
+    ) -> Vec<String> {
+        let entries: Vec<Option<String>> = match self.optional(claim, default) {
+            None => Vec::new(),
+            Some(Value::Array(items)) => items.iter().map(identifier).collect(),
+            Some(Value::Object(map)) if map.values().all(Value::is_object) => {
+                map.keys().cloned().map(Some).collect()
+            }
+            Some(value) => vec![identifier(value)],
+        };
+
+        let total = entries.len();
+        let mut valid = Vec::new();
+        let mut first_error = None;
+        for (index, entry) in entries.into_iter().enumerate() {
+            let entry = entry.ok_or_else(|| "expected a string".to_owned());
+            match entry.and_then(|text| check(&text).map(|()| text).map_err(|error| error.to_string())) {
+                Ok(text) => valid.push(text),
+                Err(error) => first_error = first_error.or(Some((index, error))),
+            }
+        }
+
+        if let Some((index, error)) = first_error {
+            let ignored = total - valid.len();
+            self.warnings.push(format!(
+                "ignored {ignored} of {total} entries in `{claim}`, starting at index {index}: {error}"
+            ));
+        }
+        valid
+    }
+}
+
+/// Looks up a claim by its exact name, or else as a path with dots between the levels. Each level
+/// may itself contain dots, as in `https://example.org/app.roles`.
+fn find<'v>(object: &'v Value, path: &str) -> Option<&'v Value> {
+    let nested =
+        || path.match_indices('.').find_map(|(dot, _)| find(object.get(&path[..dot])?, &path[dot + 1..]));
+    object.get(path).filter(|value| !value.is_null()).or_else(nested)
+}
