@@ -7,7 +7,7 @@ use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, S
 use sqlx::{ConnectOptions, SqliteConnection};
 use tokio::fs::File;
 
-use super::{BUSY_TIMEOUT, MIGRATIONS, OpenError, StoreError, changeset, space};
+use super::{BUSY_TIMEOUT, MIGRATIONS, OpenError, StoreError, changeset, issuers, room_bans, space};
 
 /// A commit does not wait for the disk: after a power cut the newest changes are applied again from the Raft log, which is on disk before
 /// anything is acknowledged. [`sync`] is called before that log is shortened or records a later position.
@@ -68,12 +68,20 @@ pub(crate) async fn applied(copy: &Path) -> Result<Option<Vec<u8>>, StoreError> 
     changeset::applied(&mut read(copy).await?).await
 }
 
-/// Whether a registry has restrictions that servers before [`ENFORCING_SCHEMA`] ignore.
-pub(crate) async fn has_restrictions(registry: &Path) -> sqlx::Result<bool> {
-    let sql = "SELECT EXISTS (SELECT 1 FROM access_rules UNION ALL SELECT 1 FROM issuers UNION ALL SELECT 1 FROM lockouts
-               UNION ALL SELECT 1 FROM relay_quotas UNION ALL SELECT 1 FROM relay_revocations)";
+/// Returns whether a registry has restrictions that a server with this data format would ignore.
+pub(crate) async fn has_restrictions(registry: &Path, schema: i64) -> sqlx::Result<bool> {
+    let sql = "SELECT (? AND EXISTS (SELECT 1 FROM access_rules UNION ALL SELECT 1 FROM issuers
+                       UNION ALL SELECT 1 FROM lockouts UNION ALL SELECT 1 FROM relay_quotas
+                       UNION ALL SELECT 1 FROM relay_revocations))
+                   OR (? AND EXISTS (SELECT 1 FROM issuers WHERE mapping != '{}' OR oidc_url IS NOT NULL))
+                   OR (? AND EXISTS (SELECT 1 FROM room_bans))";
     let mut conn = read(registry).await?;
-    sqlx::query_scalar(sql).fetch_one(&mut conn).await
+    sqlx::query_scalar(sql)
+        .bind(schema < ENFORCING_SCHEMA)
+        .bind(schema < issuers::MAPPING_SCHEMA)
+        .bind(schema < room_bans::SCHEMA)
+        .fetch_one(&mut conn)
+        .await
 }
 
 async fn read(registry: &Path) -> sqlx::Result<SqliteConnection> {
