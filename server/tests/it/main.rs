@@ -19,6 +19,7 @@ mod hangup;
 mod identity;
 mod lifecycle;
 mod limits;
+mod logins;
 mod logs;
 mod max_nodes;
 mod messages;
