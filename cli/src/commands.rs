@@ -15,4 +15,5 @@ pub(crate) mod operator;
 pub(crate) mod ping;
 pub(crate) mod seed;
 pub(crate) mod serve;
+pub(crate) mod sign_pass;
 pub(crate) mod upgrade;
