@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::process::ExitCode;
 
-use meetpoint::Refusal;
+use meetpoint::{Code, Refusal};
 use meetpoint_proto::shown::is_unprintable;
 use meetpoint_server::StartError;
 use tracing::{Level, enabled, error};
@@ -69,10 +69,12 @@ impl Failure {
 
     /// Exit code 3, with the server's reason.
     pub(crate) fn refused(refusal: &Refusal) -> Self {
-        // Only the detail tells which names the token allows.
-        let detail =
-            refusal.detail.as_ref().filter(|_| refusal.code == meetpoint_proto::Code::NameNotAllowed);
-        let reason = detail.unwrap_or(&refusal.hint).replace(is_unprintable, " ");
+        // Only the detail reports which names a token allows, or what is wrong with a pass.
+        let reason = match (&refusal.code, &refusal.detail) {
+            (Code::NameNotAllowed | Code::BadPass, Some(detail)) => detail,
+            _ => &refusal.hint,
+        };
+        let reason = reason.replace(is_unprintable, " ");
         Self::rejected(format!("rejected: {} ({reason})", refusal.code))
     }
 

@@ -7,6 +7,7 @@ pub(crate) mod home_server;
 pub(crate) mod known_servers;
 pub(crate) mod outage;
 pub(crate) mod own_token;
+pub(crate) mod pass;
 pub(crate) mod stored_login;
 
 use std::io::ErrorKind;
@@ -14,9 +15,10 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use meetpoint::{Builder, ConnectError, Event, Events, Node, StartError};
+use meetpoint::{Builder, ConnectError, Event, Events, Node, RoomError, StartError};
 use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::Code;
+use meetpoint_proto::shown::printable;
 
 use crate::args::JoinArgs;
 use crate::exit::Failure;
@@ -119,6 +121,11 @@ pub(crate) fn refused(error: StartError) -> Failure {
         StartError::Io(_) => Failure::failed(error),
         _ => Failure::usage(error),
     }
+}
+
+/// The failure for a room that the node could not enter.
+pub(crate) fn room_failure(room: &str, error: &RoomError) -> Failure {
+    Failure::rejected(printable(&format!("failed to enter room \"{room}\": {error}")))
 }
 
 /// The message for a peer that can't be reached. If the two networks are the cause, it has the words of `meetpoint explain`.

@@ -16,6 +16,7 @@ mod invite;
 mod leases;
 mod lifetimes;
 mod notifications;
+mod pass_sources;
 mod passes;
 mod polling;
 mod power;

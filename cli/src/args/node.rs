@@ -10,7 +10,7 @@ use meetpoint_proto::name::{NodeName, name_like};
 use meetpoint_proto::text::trim;
 use meetpoint_proto::{ClusterNetwork, NetworkType, SeedAddr};
 
-use super::{duration, heading};
+use super::{PassSourceArgs, duration, heading};
 
 /// `meetpoint node`.
 #[derive(Debug, Args)]
@@ -147,17 +147,26 @@ pub(crate) struct NodeArgs {
     #[arg(long, env = "MEETPOINT_DORMANT", help_heading = heading::NETWORK)]
     pub(crate) dormant: bool,
     /// Cluster to join.
+    ///
+    /// Defaults to the cluster in the audience of the pass, or else to `default`.
     #[arg(
         long,
         env = "MEETPOINT_CLUSTER",
-        default_value = "default",
         value_parser = name,
         help_heading = heading::JOIN
     )]
-    pub(crate) cluster: String,
+    pub(crate) cluster: Option<String>,
     /// Name of this node, which must be unique in the cluster.
-    #[arg(long, env = "MEETPOINT_NAME", value_parser = name)]
-    pub(crate) name: String,
+    ///
+    /// Required unless the node joins with a pass, which determines the name.
+    #[arg(long, env = "MEETPOINT_NAME", value_parser = name, required_unless_present_any = ["pass_file", "pass_command"])]
+    pub(crate) name: Option<String>,
+    /// Room to enter.
+    ///
+    /// The node prints the room's members as they arrive and leave. It exits with code 3 if it
+    /// cannot enter a room, or once it has been removed from all of its rooms. Can be repeated.
+    #[arg(long = "room", env = "MEETPOINT_ROOM", value_name = "ROOM", value_parser = super::pass_source::room)]
+    pub(crate) rooms: Vec<String>,
     /// Join token for the cluster.
     ///
     /// You can find it in the `join-token` file in the server's data directory.
@@ -169,6 +178,8 @@ pub(crate) struct NodeArgs {
         help_heading = heading::JOIN
     )]
     pub(crate) join_token: Option<String>,
+    #[command(flatten)]
+    pub(crate) pass: PassSourceArgs,
     /// File containing cluster secrets, used instead of a join token.
     ///
     /// List one secret per line, with the newest first.

@@ -10,13 +10,15 @@ use meetpoint_ingress::AcmeDirectory;
 use meetpoint_proto::name::NodeName;
 use serde::{Deserialize, Serialize};
 
-use super::{JoinArgs, Offer, Published, PublishedWith, heading};
+use super::{JoinArgs, Offer, PassSourceArgs, Published, PublishedWith, heading};
 
 /// Flags with which commands such as `pipe` and `forward` join.
 #[derive(Debug, Args)]
 pub(crate) struct TemporaryNodeArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
+    #[command(flatten)]
+    pub(crate) pass: PassSourceArgs,
     /// Node name to join as.
     ///
     /// Use this to access offers that are restricted to specific nodes. If `meetpoint up` is
@@ -43,6 +45,8 @@ pub(crate) struct TemporaryNodeArgs {
 pub(crate) struct UpArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
+    #[command(flatten)]
+    pub(crate) pass: PassSourceArgs,
     /// Name of this machine, which must be unique in the cluster.
     ///
     /// Defaults to the name saved by `meetpoint login`, or to the hostname.

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::JoinArgs;
 use super::duration;
 use super::heading;
 use super::operator::ServerArgs;
+use super::{JoinArgs, PassSourceArgs};
 
 /// `meetpoint events`.
 #[derive(Debug, Args)]
@@ -41,6 +41,16 @@ pub(crate) struct EventsArgs {
 pub(crate) struct PingArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
+    #[command(flatten)]
+    pub(crate) pass: PassSourceArgs,
+    /// File containing the private key to join with.
+    ///
+    /// Required with --pass-file. By default, a new key is generated each time.
+    #[arg(long, value_name = "FILE", help_heading = heading::JOIN)]
+    pub(crate) key: Option<PathBuf>,
+    /// Room to enter first, if the access rules only allow members of a room to connect.
+    #[arg(long, value_parser = super::pass_source::room)]
+    pub(crate) room: Option<String>,
     /// Number of pings to send, at most 64.
     #[arg(long, short, value_name = "N", default_value = "4", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) count: u32,

@@ -17,11 +17,14 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::args::{Discover, NodeArgs, SeedOrUrl};
 use crate::exit::Failure;
 use crate::input::secret_file;
+use crate::join::pass;
 use crate::log::target;
 use crate::os::signals::Stop;
+use crate::output;
 
 mod membership;
 mod printer;
+mod rooms;
 
 use printer::EventPrinter;
 
@@ -43,11 +46,11 @@ const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until stopped, rejected or failed.
 pub(crate) async fn run(args: NodeArgs) -> Result<(), Failure> {
     let mut stop = Stop::new()?;
-    let printer = Arc::new(EventPrinter::new(args.json, args.name.clone()));
     let node = tokio::select! {
-        started = builder(&args)?.start() => started.map_err(|error| refused(&printer, error))?,
+        started = start(&args) => started?,
         _ = stop.wait() => return Ok(()),
     };
+    let printer = Arc::new(EventPrinter::new(args.json, node.name().to_owned()));
     let node = Arc::new(node);
     let mut tasks = JoinSet::new();
     tasks.spawn(accept(Arc::clone(&node), Arc::clone(&printer), args.echo));
@@ -61,6 +64,7 @@ pub(crate) async fn run(args: NodeArgs) -> Result<(), Failure> {
     }
     let outcome = tokio::select! {
         outcome = print_events(&node, &printer) => outcome,
+        failure = rooms::stay(&node, &printer, &args.rooms) => Err(failure),
         outcome = first_failure(&mut tasks) => outcome,
         _ = stop.wait() => Ok(()),
     };
@@ -68,6 +72,17 @@ pub(crate) async fn run(args: NodeArgs) -> Result<(), Failure> {
     let fields = json!({ "blocked": node.socket_stats().blocked });
     printer.print("left", fields, || "left the cluster".to_owned());
     outcome
+}
+
+async fn start(args: &NodeArgs) -> Result<Node, Failure> {
+    let builder = pass::configure(builder(args)?, &args.pass, args.key.as_deref()).await?;
+    let printer = EventPrinter::new(args.json, args.name.as_deref().unwrap_or("node").to_owned());
+    let node = builder.start().await.map_err(|error| refused(&printer, error))?;
+
+    if args.pass.is_set() && args.name.as_ref().is_some_and(|name| name != node.name()) {
+        output::warn(format_args!("ignoring --name, because the pass determines the name: {}", node.name()));
+    }
+    Ok(node)
 }
 
 /// The builder of the node. Reads the files that flags name.
@@ -87,9 +102,9 @@ pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
         .port_mapping(!args.no_port_mapping)
         .dormant(args.dormant)
         .relay_only(args.relay_only)
-        .cluster(&args.cluster)
-        .name(&args.name)
         .insecure_http(args.insecure_http);
+    builder = args.cluster.iter().fold(builder, meetpoint::Builder::cluster);
+    builder = args.name.iter().fold(builder, meetpoint::Builder::name);
     builder = args.rendezvous.iter().fold(builder, meetpoint::Builder::server);
     builder = args.seeds.iter().fold(builder, |builder, seed| match seed {
         SeedOrUrl::Seed(seed) => builder.seed(seed),
@@ -238,7 +253,10 @@ async fn accept(node: Arc<Node>, printer: Arc<EventPrinter>, echo: bool) -> Resu
 fn peer_name(node: &Node, connection: &Connection) -> String {
     let id = connection.peer();
     let peers = node.peers();
-    peers.into_iter().find(|peer| peer.id == id).map_or_else(|| id.to_string(), |peer| peer.name)
+    peers
+        .into_iter()
+        .find(|peer| peer.id == id)
+        .map_or_else(|| connection.peer_name().to_owned(), |peer| peer.name)
 }
 
 /// Echoes each stream. The streams of a connection are handled one after the other, so that a peer can use only a

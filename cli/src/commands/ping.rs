@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use meetpoint::{Connection, Node, PathKind, StartError};
+use meetpoint::{Connection, Node, PathKind, Room, StartError};
 use serde_json::json;
 
 use crate::args::PingArgs;
@@ -28,8 +28,14 @@ pub(crate) async fn run(args: PingArgs) -> Result<(), Failure> {
 }
 
 async fn ping(args: &PingArgs) -> Result<(), Failure> {
+    let mut builder = join::temporary(&args.join, "ping", args.timeout)?;
+    if let Some(file) = &args.key {
+        builder = builder.key_file(file);
+    }
+    let builder = join::pass::configure(builder, &args.pass, args.key.as_deref()).await?;
+
     let started = Instant::now();
-    let node = match join::temporary(&args.join, "ping", args.timeout)?.start().await {
+    let node = match builder.start().await {
         Ok(node) => node,
         Err(error @ StartError::NoServer { .. }) if started.elapsed() >= args.timeout => {
             return Err(Failure::no_server(format!("{error} {TIMEOUT_HINT}")));
@@ -57,6 +63,7 @@ struct PingResults {
 /// Connects and pings.
 async fn meet(args: &PingArgs, node: &Node) -> Result<PingResults, Failure> {
     let pinging = async {
+        let _room = enter_room(args, node).await?;
         let connecting = tokio::time::timeout(args.timeout, node.connect_for_ping(&args.peer)).await;
         let late =
             |_| Failure::failed(format!("{} {TIMEOUT_HINT}", join::late(node, &args.peer, args.timeout)));
@@ -80,6 +87,17 @@ async fn meet(args: &PingArgs, node: &Node) -> Result<PingResults, Failure> {
     tokio::select! {
         outcome = pinging => outcome,
         failure = join::ended(node.events(), |_| ()) => Err(failure),
+    }
+}
+
+async fn enter_room(args: &PingArgs, node: &Node) -> Result<Option<Room>, Failure> {
+    let Some(name) = &args.room else { return Ok(None) };
+
+    match tokio::time::timeout(args.timeout, node.room(name)).await {
+        Ok(entered) => entered.map(Some).map_err(|error| join::room_failure(name, &error)),
+        Err(_) => {
+            Err(Failure::failed(format!("failed to enter the room within {:?} {TIMEOUT_HINT}", args.timeout)))
+        }
     }
 }
 

@@ -128,6 +128,11 @@ const SERVE: &[Row] = &[
     ("--viewer-token-file", "/nonexistent/file", "No such file"),
 ];
 
+const LONG_ROOM: &str = match str::from_utf8(&[b'x'; 256]) {
+    Ok(name) => name,
+    Err(_) => unreachable!(),
+};
+
 const NODE: &[Row] = &[
     ("--capability", "can fly", "letters, digits"),
     ("--cluster", "a b", "letters, digits"),
@@ -151,6 +156,10 @@ const NODE: &[Row] = &[
     ("--name", "a b", "letters, digits"),
     ("--node-addr", "here", "expected IP:PORT"),
     ("--node-network-type", "OPEN", "PRIVATE|PUBLIC"),
+    ("--pass-command", "exit 7", "the command failed"),
+    ("--pass-file", "/nonexistent/file", "No such file"),
+    ("--pass-timeout", "soon", DURATION),
+    ("--room", LONG_ROOM, "1 to 255 bytes"),
     ("--ping-interval", "1y", DURATION),
     ("--no-port-mapping", "x", SWITCH),
     ("--dormant", "x", SWITCH),
@@ -204,6 +213,7 @@ const SECRETS: &[&str] = &[
     "--notify-webhook-secret",
     "--admin-token",
     "--join-token",
+    "--pass-command",
     "--relay-secret",
     "--seed-token",
 ];

@@ -114,6 +114,8 @@ pub(super) async fn temporary_node(args: &TemporaryNodeArgs, command: &str) -> R
     if let Some(file) = &args.key {
         builder = builder.key_file(file).metadata(COMMAND_METADATA, command);
     }
+
+    let builder = join::pass::configure(builder, &args.pass, args.key.as_deref()).await?;
     builder.start().await.map(Arc::new).map_err(join::refused)
 }
 
@@ -124,7 +126,7 @@ async fn machine(
     command: &str,
 ) -> Result<Option<(Arc<Node>, Option<File>)>, Failure> {
     let login = join::resolve(&args.join)?;
-    let is_given = args.name.is_some() || args.key.is_some();
+    let is_given = args.name.is_some() || args.key.is_some() || args.pass.is_set();
     let name = login.name.filter(|_| !is_given);
     let Some((name, key)) = name.and_then(|name| Some((name.clone(), own_key(&name)?))) else {
         return Ok(None);

@@ -59,7 +59,7 @@ impl ControlSocket {
             };
             if handover::is_own(&command, self.listener.path()) {
                 let (connections, manager) = (connections.clone(), manager.clone());
-                let started_as = Some(node.name().to_owned());
+                let started_as = Some(manager.args.name().to_owned());
                 let greeting = Greeting { name: node.current_name(), started_as, id: node.id().to_string() };
                 commands.spawn(async move {
                     if let Err(error) = attend(command, &greeting, connections, &manager).await {

@@ -115,6 +115,12 @@ fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
     add("port", &mut args.port.iter().map(ToString::to_string));
     add("receive-budget", &mut args.receive_budget.iter().map(ToString::to_string));
     add("key", &mut args.key.as_deref().map(path).transpose()?.into_iter());
+    add("pass-file", &mut args.pass.file.as_deref().map(path).transpose()?.into_iter());
+    add("pass-command", &mut args.pass.command.iter().cloned());
+    add(
+        "pass-timeout",
+        &mut args.pass.command.iter().map(|_| format!("{}ms", args.pass.timeout.as_millis())),
+    );
     add("inbox", &mut args.inbox.as_deref().map(path).transpose()?.into_iter());
     // The service manager would start a refused machine again every few seconds, for years.
     let switches = [

@@ -106,6 +106,29 @@ fn builder(args: &UpArgs) -> Result<Builder, Failure> {
     Ok(builder)
 }
 
+/// Joins the cluster with this machine's key.
+async fn start(args: &UpArgs) -> Result<Node, Failure> {
+    let mut builder = builder(args)?;
+    let key = args.key.clone().or_else(|| own_key(args.name()));
+    match &key {
+        Some(file) => builder = builder.key_file(file),
+        None => tracing::warn!(
+            "cannot save this machine's key because there is no usable home directory, so the \
+             machine may lose its name after a restart; specify a key file with --key"
+        ),
+    }
+
+    let builder = match join::pass::configure(builder, &args.pass, key.as_deref()).await {
+        // A service can start before its source of passes is available.
+        Err(failure) if args.keep_trying => return Err(Failure::rejected(failure.message())),
+        outcome => outcome?,
+    };
+
+    let node = builder.start().await.map_err(|error| refused(args, error))?;
+    remember(args.name(), key.as_deref());
+    Ok(node)
+}
+
 /// Joins, and offers until it is stopped or the node ends.
 async fn stay(
     args: &UpArgs,
@@ -118,20 +141,15 @@ async fn stay(
         check_alone(&login, args.name()).await?;
     }
 
-    let mut builder = builder(args)?;
-    let key = args.key.clone().or_else(|| own_key(args.name()));
-    match &key {
-        Some(file) => builder = builder.key_file(file),
-        None => tracing::warn!(
-            "cannot save this machine's key because there is no usable home directory, so the \
-             machine may lose its name after a restart; specify a key file with --key"
-        ),
-    }
     let node = tokio::select! {
-        started = builder.start() => started.map_err(|error| refused(args, error))?,
+        started = start(args) => started?,
         _ = stop.wait() => return Ok(()),
     };
-    remember(args.name(), key.as_deref());
+    if args.pass.is_set() {
+        // The pass determines the name, so a difference is not a rename by the operator.
+        table.set_name(node.name());
+    }
+
     let node = Arc::new(node);
     let itself = OwnOffers::new(table.clone(), node.id().to_string(), args.tags.clone());
     let connections = Connections::new(&node).map_err(Failure::failed)?.with_own(itself);

@@ -51,12 +51,12 @@ impl AsyncWrite for Input {
 
 impl Client {
     /// Finds the node to share. `None` if none runs in the command's cluster, if it is itself one of `nodes` and so can't reach them, or if
-    /// the command wants a name or a key of its own.
+    /// the command wants a name, key or pass of its own.
     pub(in crate::addons::reach) async fn find(
         args: &TemporaryNodeArgs,
         nodes: &[&str],
     ) -> Result<Option<Self>, Failure> {
-        if args.name.is_some() || args.key.is_some() {
+        if args.name.is_some() || args.key.is_some() || args.pass.is_set() {
             return Ok(None);
         }
         let Some(socket) = socket(&join::resolve(&args.join)?) else { return Ok(None) };
