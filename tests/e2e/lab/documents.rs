@@ -279,6 +279,11 @@ fn the_guide_to_seeds_runs() {
 }
 
 #[test]
+fn the_rooms_guide_runs() {
+    check("docs/guides/rooms.md");
+}
+
+#[test]
 fn the_quick_start_runs() {
     check("docs/start/quick-start.md");
 }
