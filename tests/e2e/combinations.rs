@@ -15,14 +15,14 @@
 
 mod case;
 mod connection;
-mod deployments;
+pub(crate) mod deployments;
 mod events;
 mod guarantees;
 mod networks;
 mod pace;
 mod play;
-mod program;
-mod record;
+pub(crate) mod program;
+pub(crate) mod record;
 mod runner;
 mod world;
 

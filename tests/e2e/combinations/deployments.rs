@@ -243,12 +243,23 @@ pub(crate) struct Infrastructure<'a> {
     pub(crate) lab: Mutex<Lab>,
     /// The public HTTP port.
     port: u16,
+    server_env: Vec<(&'static str, String)>,
     record: &'a Record,
 }
 
 impl<'a> Infrastructure<'a> {
     pub(crate) fn start(deployment: &Deployment, port: u16, record: &'a Record) -> Self {
-        let mut lab = Lab::new().expect("a lab");
+        Self::start_in(Lab::new().expect("a lab"), deployment, port, Vec::new(), record)
+    }
+
+    /// Like [`Self::start`], in an existing lab and with environment variables for the servers.
+    pub(crate) fn start_in(
+        mut lab: Lab,
+        deployment: &Deployment,
+        port: u16,
+        server_env: Vec<(&'static str, String)>,
+        record: &'a Record,
+    ) -> Self {
         let mut it = Self {
             components: Vec::new(),
             entry: String::new(),
@@ -257,6 +268,7 @@ impl<'a> Infrastructure<'a> {
             office: Site::new(&mut lab),
             lab: Mutex::new(lab),
             port,
+            server_env,
             record,
         };
         (deployment.start)(&mut it);
@@ -339,7 +351,7 @@ impl<'a> Infrastructure<'a> {
         let program =
             self.program(name, host).line(meetpoint(), &format!("serve --config {CONFIG_FILE} {flags}"));
         fs::write(program.directory.join(CONFIG_FILE), "").expect("a file");
-        self.add(Role::Server, program, port);
+        self.add(Role::Server, program.env(self.server_env.clone()), port);
     }
 
     fn add(&mut self, role: Role, program: Program, port: u16) {

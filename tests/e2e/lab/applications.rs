@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::common::nodes::{DENIAL_TIMEOUT, connect, expect_event, user};
 
-const GUIDE: &str = include_str!("../../../docs/guides/applications.md");
+pub(super) const GUIDE: &str = include_str!("../../../docs/guides/applications.md");
 /// The Python that sees the system's packages.
 const PYTHON: &str = "/usr/bin/python3";
 const BACKEND_PORT: u16 = 8000;
@@ -31,18 +31,29 @@ const DEVICES: [(&str, &str, &[usize]); 5] = [
     ("bob", "solo-bob", &[3]),
 ];
 
-/// Writes the guide's files, runs the operator's commands, and starts the backend.
-fn follow_guide(host: &Host, folder: &Path) -> Process {
-    for block in GUIDE.split("<!-- file: ").skip(1) {
+/// Writes the files that a guide asks the reader to save.
+pub(super) fn write_files(guide: &str, folder: &Path) {
+    for block in guide.split("<!-- file: ").skip(1) {
         let (name, _) = block.split_once(' ').expect("a name");
         let lines: Vec<&str> = block.lines().skip(2).take_while(|line| *line != "```").collect();
         std::fs::write(folder.join(name), lines.join("\n")).expect("a file");
     }
+}
+
+/// Runs the guide's commands that register the backend and set the rules.
+pub(super) fn run_commands(host: &Host, folder: &Path) {
     for (prompt, program) in [("$ openssl ", Path::new("openssl")), ("$ meetpoint ", meetpoint())] {
         for args in GUIDE.lines().filter_map(|line| line.strip_prefix(prompt)) {
             succeeds(host.command(program).args(args.split(' ')).current_dir(folder));
         }
     }
+}
+
+/// Writes the guide's files, runs the operator's commands, and starts the backend.
+fn follow_guide(host: &Host, folder: &Path) -> Process {
+    write_files(GUIDE, folder);
+    run_commands(host, folder);
+
     let mut python = host.command(PYTHON);
     python.arg("backend.py").arg(SERVER_ADDRS[0].to_string()).current_dir(folder);
     let backend = Process::spawn("backend", &mut python).expect("it starts");
