@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use meetpoint_lab::probe::measure;
 use meetpoint_lab::{Host, NatKind, SERVER_ADDRS};
-use meetpoint_test_support::binary::{Node, Server, meetpoint};
+use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_test_support::command::shell;
 use meetpoint_test_support::lab::lab_or_skip;
 
@@ -30,7 +30,9 @@ fn meet(server: &Server, alice: &Host, bob: &Host) -> f64 {
         let observed = class["observed"].as_str().expect("an observed mapping");
         assert!(observed.starts_with(&format!("{}:", host.public_addr())), "{observed}");
     }
-    let path = first.event("path");
+    let path = first
+        .next_event("path", STEP_TIMEOUT)
+        .unwrap_or_else(|error| panic!("{error}\nbob's NAT: {}", second.event("behavior")));
     assert_eq!(path["kind"], "direct");
     let remote = path["remote"].as_str().expect("a remote address");
     assert!(remote.starts_with(&format!("{}:", bob.public_addr())), "straight to bob's NAT, not to {remote}");

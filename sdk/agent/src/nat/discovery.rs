@@ -10,7 +10,9 @@
 //! anything to the addresses they come from. Some NATs drop these responses but still create state
 //! for them. When the node later sends to one of those addresses, the NAT picks a different
 //! external port, which makes it look symmetric. To avoid this false positive, discovery ignores
-//! mappings that differ only for those addresses.
+//! mappings that differ only for those addresses. A symmetric NAT produces the same pattern if it
+//! happens to pick one port twice, which is not rare in a small block of ports. Unless the NAT
+//! preserved the local port, a second socket therefore repeats the mapping tests.
 //!
 //! A NAT that allocates from a block of ports may or may not reuse a port for several destinations.
 //! The initial sample of 16 mappings is too small to tell, since duplicates are rare even if ports
@@ -98,17 +100,17 @@ enum Outcome {
 struct Running {
     id: TransactionId,
     started: Instant,
+    last_sent: Instant,
     sent: usize,
 }
 
 impl Running {
     /// When to send the next copy, or to take silence for an answer.
     fn deadline(&self, grace: Duration) -> Instant {
-        let offset = |at: usize| Duration::from_millis(SEND_SCHEDULE_MS[at.min(SEND_SCHEDULE_MS.len() - 1)]);
-        if self.sent < SEND_SCHEDULE_MS.len() {
-            self.started + offset(self.sent)
-        } else {
-            self.started + offset(self.sent) + grace
+        match SEND_SCHEDULE_MS.get(self.sent) {
+            Some(offset_ms) => self.started + Duration::from_millis(*offset_ms),
+            // On a busy machine, the last copy may have been sent much later than scheduled.
+            None => self.last_sent + grace,
         }
     }
 }
@@ -265,6 +267,7 @@ impl Discovery {
             let Some(running) = self.running.get_mut(&test) else { continue };
             if running.sent < SEND_SCHEDULE_MS.len() {
                 running.sent += 1;
+                running.last_sent = now;
                 let id = running.id;
                 self.transmit(env, test, id);
             } else {
@@ -350,7 +353,7 @@ impl Discovery {
     fn start(&mut self, env: &mut Env, now: Instant, tests: &[Test]) {
         for &test in tests {
             let id = env.transaction_id();
-            self.running.insert(test, Running { id, started: now, sent: 1 });
+            self.running.insert(test, Running { id, started: now, last_sent: now, sent: 1 });
             self.transmit(env, test, id);
         }
     }
@@ -403,6 +406,9 @@ impl Discovery {
             }
             (Phase::Filtering | Phase::Mapping, Some(_)) => self.judge(env, network, now),
             (Phase::Filtering | Phase::Mapping, None) => self.stop(env),
+            (Phase::Ports, _) if self.found.mapping == Some(Mapping::EndpointIndependent) => {
+                self.confirm_mapping(env, network, now);
+            }
             (Phase::Ports, _) => self.next_socket(env, now),
             (Phase::Opening { .. } | Phase::Done, _) => {}
         }
@@ -418,6 +424,11 @@ impl Discovery {
     /// The hint was wrong: a fresh socket, and the usual order.
     fn start_over(&mut self, env: &mut Env, now: Instant) {
         self.is_hinted = false;
+        self.reopen(env, now);
+    }
+
+    /// Replaces the socket with a fresh one.
+    fn reopen(&mut self, env: &mut Env, now: Instant) {
         self.outcomes.clear();
         env.push(Output::CloseProbe);
         self.open(env, now);
@@ -449,8 +460,24 @@ impl Discovery {
         };
         match mapping {
             Some(Mapping::AddressDependent | Mapping::AddressAndPortDependent) => self.next_socket(env, now),
+            Some(Mapping::EndpointIndependent) if self.found.early_inbound == Some(true) && !keeps => {
+                self.more_sockets += 1;
+                self.reopen(env, now);
+            }
             Some(Mapping::None | Mapping::EndpointIndependent) | None => self.conclude(env),
         }
+    }
+
+    /// Evaluates the mapping tests of a socket that has received no early packets. If its mappings
+    /// differ too, the NAT is symmetric.
+    fn confirm_mapping(&mut self, env: &mut Env, network: &Network, now: Instant) {
+        let mapping = self.mapping(network);
+        if !mapping.is_some_and(is_symmetric) {
+            return self.conclude(env);
+        }
+
+        self.found = NatBehavior { mapping, hairpin: None, early_inbound: None, ..self.found };
+        self.next_socket(env, now);
     }
 
     /// Notes the ports that this socket was given, and asks for another socket if there is more to learn.
@@ -480,9 +507,7 @@ impl Discovery {
             let allocator = allocator::of(&self.ports);
             env.send(ClientMessage::Behavior { behavior: NatBehavior { allocator, ..self.found } });
         }
-        self.outcomes.clear();
-        env.push(Output::CloseProbe);
-        self.open(env, now);
+        self.reopen(env, now);
     }
 
     fn conclude(&mut self, env: &mut Env) {

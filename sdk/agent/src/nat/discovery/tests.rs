@@ -1,6 +1,7 @@
 //! Tests of how a NAT's behavior is derived from the answers.
 
 use super::*;
+use crate::testing::{env, start_of_time};
 
 const INSIDE: &str = "10.0.0.2:50000";
 
@@ -102,4 +103,63 @@ fn answers_count_only_from_where_they_were_asked_for() {
     for (test, source, expect) in cases {
         assert_eq!(found.is_from_where_asked(test, source.parse().unwrap()), expect, "{test:?} {source}");
     }
+}
+
+/// Runs discovery behind a port-restricted NAT. Each entry of `sockets` lists the external ports of
+/// one socket, in the order of `DESTINATIONS`.
+fn discover(sockets: &[[u16; 4]]) -> NatBehavior {
+    let now = start_of_time();
+    let mut env = env();
+    let mut discovery = Discovery::new(&mut env, now, server(), None);
+
+    for ports in sockets {
+        discovery.opened(&mut env, now, Some(50_000));
+        while let Some(test) = discovery.running.iter().map(|(test, _)| *test).min() {
+            let index = DESTINATIONS.iter().position(|destination| *destination == test);
+            discovery.settle(test, index.map_or(Outcome::Silent, |index| mapped(ports[index])));
+            discovery.advance(&mut env, &Network::default(), now);
+        }
+    }
+
+    discovery.reported.expect("a reported behavior")
+}
+
+#[test]
+fn symmetric_nat_that_picks_a_port_twice_is_still_symmetric() {
+    let found = discover(&[
+        [7_500, 7_500, 7_020, 7_910],
+        [7_300, 7_010, 7_800, 7_450],
+        [7_990, 7_120, 7_640, 7_230],
+        [7_710, 7_050, 7_880, 7_390],
+    ]);
+
+    assert_eq!(found.mapping, Some(Mapping::AddressAndPortDependent));
+    assert_eq!(found.allocator, Some(Allocator::Block { first: 7_010, last: 7_990 }));
+    assert_eq!(found.early_inbound, None);
+}
+
+#[test]
+fn mappings_that_only_early_packets_move_are_endpoint_independent() {
+    let remapping = discover(&[[7_500, 7_500, 7_020, 7_910], [7_300; 4]]);
+    let preserving = discover(&[[50_000, 50_000, 7_020, 7_910]]);
+
+    for found in [remapping, preserving] {
+        assert_eq!(found.mapping, Some(Mapping::EndpointIndependent));
+        assert_eq!(found.early_inbound, Some(true));
+    }
+}
+
+#[test]
+fn stalled_node_still_waits_for_responses() {
+    let start = start_of_time();
+    let mut env = env();
+    let mut discovery = Discovery::new(&mut env, start, server(), None);
+    discovery.opened(&mut env, start, Some(50_000));
+
+    let now = start + Duration::from_secs(5);
+    while discovery.deadline().is_some_and(|deadline| deadline <= now) {
+        discovery.handle_timeout(&mut env, &Network::default(), now);
+    }
+
+    assert_eq!(discovery.deadline(), Some(now + discovery.grace()));
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use ed25519_dalek::SigningKey;
 use meetpoint_proto::PresenceId;
 use meetpoint_turn::{
     Config as ServerConfig, Input, ListenerId, Output as Said, RelayConfig, RelayIp, RelayLimits, Secret,
@@ -12,9 +11,9 @@ use meetpoint_turn::{
 use super::peers::MAX_PEERS;
 use super::responses::{MAX_REDIRECTIONS, MISMATCH_RETRY_DELAY, QUOTA_RETRY_DELAY};
 use super::*;
-use crate::api::{BackoffConfig, Config, Output, StreamId};
+use crate::api::{Output, StreamId};
 use crate::stun::{self, Datagram};
-use crate::testing::start_of_time;
+use crate::testing::{env, start_of_time};
 
 const MS: Duration = Duration::from_millis(1);
 const SERVER: &str = "20.0.0.1:3478";
@@ -45,26 +44,6 @@ fn server(limits: RelayLimits) -> StunServer {
         relay: Some(RelayConfig { ipv4: Some(RelayIp { bind: ip, seen: ip }), ..Default::default() }),
     };
     StunServer::new(config, [7; 32]).unwrap()
-}
-
-fn env() -> Env {
-    let config = Config {
-        key: SigningKey::from_bytes(&[1; 32]),
-        cluster: "default".parse().unwrap(),
-        name: "node".parse().unwrap(),
-        token: None,
-        secrets: Vec::new(),
-        membership: None,
-        profile: Default::default(),
-        declared: None,
-        node_addr: None,
-        expect: None,
-        ephemeral: true,
-        renamable: false,
-        version: "test".to_owned(),
-        backoff: BackoffConfig::default(),
-    };
-    Env::new(config, [3; 32])
 }
 
 /// Credentials of a session, that expire `life_s` seconds after the beginning.
