@@ -97,9 +97,9 @@ async fn each_caller_can_do_what_the_table_says() {
         let [_, caller, scope, can, cannot, _] = cells[..] else { panic!("{row}") };
         let token = token_of(&server, caller).await;
         let examples = [(can, true), (cannot, false)].into_iter().filter(|(request, _)| !request.is_empty());
-        let all = guarded
-            .iter()
-            .map(|(name, scopes)| (name.as_str(), scope == "all" || scopes.iter().any(|one| one == scope)));
+        let all = guarded.iter().map(|(name, scopes)| {
+            (name.as_str(), scope == "all" || name == can || scopes.iter().any(|one| one == scope))
+        });
         for (request, may) in examples.chain(all) {
             assert_eq!(is_let_in(&server, token.as_deref(), request).await, may, "{caller}: {request}");
         }

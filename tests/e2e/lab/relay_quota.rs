@@ -72,7 +72,10 @@ impl Deployment<'_> {
         runtime.block_on(echo(&relayed[0], &relayed[1], &vec![7; MESSAGE_LEN]));
         let usage = || self.list("/v1/relay/usage");
         let is_counted = |row: &Value| {
-            row["user"] == "default/ann" && row["bytes_to_peer"].as_u64() >= Some(MESSAGE_LEN as u64)
+            // Each direction may use the sender's allocation, the receiver's, or both.
+            let bytes: u64 =
+                ["bytes_to_peer", "bytes_to_client"].iter().filter_map(|key| row[key].as_u64()).sum();
+            row["user"] == "default/ann" && bytes >= 2 * MESSAGE_LEN as u64
         };
         wait_until(|| usage().iter().any(is_counted), || json!(usage()).to_string());
 
