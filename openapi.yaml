@@ -1204,6 +1204,8 @@ paths:
           - rules.remove
           - user.lock
           - user.unlock
+          - room.remove
+          - room.close
           - node_session.end
           - cluster.add
           - cluster.change
@@ -2351,6 +2353,14 @@ paths:
                   - algorithm: EdDSA
                     kid: null
                   name: app
+                  name_claim: name
+                  node_claim: node
+                  oidc_url: null
+                  owner_claim: sub
+                  owner_prefix: ''
+                  rooms_claim: rooms
+                  tags_claim: tags
+                  warnings: []
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -2426,6 +2436,14 @@ paths:
                 - algorithm: EdDSA
                   kid: null
                 name: app
+                name_claim: name
+                node_claim: node
+                oidc_url: null
+                owner_claim: sub
+                owner_prefix: ''
+                rooms_claim: rooms
+                tags_claim: tags
+                warnings: []
         '400':
           $ref: '#/components/responses/bad_json'
         '401':
@@ -4799,6 +4817,12 @@ paths:
         required: false
         schema:
           type: string
+      - name: owner
+        in: query
+        description: Return only the nodes of this owner. The comparison is exact and case-sensitive.
+        required: false
+        schema:
+          type: string
       - name: limit
         in: query
         description: The maximum number of entries to return.
@@ -5490,6 +5514,87 @@ paths:
       - admin: []
       - scoped:
         - nodes
+  /v1/clusters/{cluster}/passes/check:
+    post:
+      tags:
+      - access
+      summary: Check a pass
+      description: |-
+        Evaluates a pass (JWT) as if a node were joining with it, without admitting the node. The status
+        is 200 even if the pass would be rejected.
+      operationId: check_pass
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/PassToCheck'
+            example:
+              pass: eyJhbGciOiJFZERTQSJ9.e30.c2ln
+        required: true
+      responses:
+        '200':
+          description: Whether the pass would be accepted, and why
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/PassCheck'
+              example:
+                accepted: false
+                claims: {}
+                code: bad_pass
+                expires_unix_ms: null
+                header:
+                  alg: EdDSA
+                issuer: null
+                name: null
+                node: null
+                owner: null
+                reason: 'pass rejected: `iss` must be a string'
+                relay: false
+                rooms: []
+                tags: []
+                warnings: []
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
   /v1/clusters/{cluster}/paths:
     get:
       tags:
@@ -6689,11 +6794,339 @@ paths:
       - admin: []
       - scoped:
         - nodes
+  /v1/clusters/{cluster}/rooms:
+    get:
+      tags:
+      - access
+      summary: List rooms
+      description: Only rooms that have members are listed.
+      operationId: list_rooms
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: limit
+        in: query
+        description: The maximum number of entries to return.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 500
+          minimum: 1
+      - name: after
+        in: query
+        description: The `next` cursor from the previous page. Omit it to get the first page.
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: A page of rooms
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RoomPage'
+              example:
+                items:
+                - member_count: 1
+                  name: game-7
+                next: null
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - nodes
+  /v1/clusters/{cluster}/rooms/{room}:
+    get:
+      tags:
+      - access
+      summary: Get a room's members
+      description: Rooms do not have to be created, so an unused name returns an empty list of members.
+      operationId: get_room
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: room
+        in: path
+        description: The percent-encoded room name, up to 255 bytes of UTF-8, or `-` to use `name` instead.
+        required: true
+        schema:
+          type: string
+          maxLength: 255
+          minLength: 1
+          pattern: ^[^\x00-\x1f\x7f-\x9f]+$
+        example: game-7
+      - name: name
+        in: query
+        description: |-
+          The room's name, if `room` is `-`. Use this for names that HTTP clients or proxies would
+          alter in a path, such as `..` or `a/b`.
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: The room
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RoomView'
+              example:
+                members:
+                - id: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+                  metadata:
+                    team: red
+                  name: laptop
+                  owner: user-42
+                  tags:
+                  - player
+                name: game-7
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - nodes
+    delete:
+      tags:
+      - access
+      summary: Close a room
+      description: |-
+        Removes all members, which receive the error `room_closed`. Passes (JWTs) that were issued
+        earlier can no longer be used to enter the room.
+      operationId: close_room
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: room
+        in: path
+        description: The percent-encoded room name, up to 255 bytes of UTF-8, or `-` to use `name` instead.
+        required: true
+        schema:
+          type: string
+          maxLength: 255
+          minLength: 1
+          pattern: ^[^\x00-\x1f\x7f-\x9f]+$
+        example: game-7
+      - name: name
+        in: query
+        description: |-
+          The room's name, if `room` is `-`. Use this for names that HTTP clients or proxies would
+          alter in a path, such as `..` or `a/b`.
+        required: false
+        schema:
+          type: string
+      - name: reason
+        in: query
+        description: |-
+          A message for the removed members, up to 255 bytes of UTF-8. Control characters are replaced
+          with U+FFFD.
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: The room was closed
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RoomRemoval'
+              example:
+                removed: 1
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster-or-older_servers'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - nodes
+  /v1/clusters/{cluster}/rooms/{room}/members/{id}:
+    delete:
+      tags:
+      - access
+      summary: Remove a member from a room
+      description: |-
+        The node receives the error `removed_from_room`, and cannot return with a pass (JWT) that was
+        issued earlier. This also works if the node is offline or has not entered the room yet.
+      operationId: remove_room_member
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: room
+        in: path
+        description: The percent-encoded room name, up to 255 bytes of UTF-8, or `-` to use `name` instead.
+        required: true
+        schema:
+          type: string
+          maxLength: 255
+          minLength: 1
+          pattern: ^[^\x00-\x1f\x7f-\x9f]+$
+        example: game-7
+      - name: id
+        in: path
+        description: The node ID
+        required: true
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{51}[aq]$
+        example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+      - name: name
+        in: query
+        description: |-
+          The room's name, if `room` is `-`. Use this for names that HTTP clients or proxies would
+          alter in a path, such as `..` or `a/b`.
+        required: false
+        schema:
+          type: string
+      - name: reason
+        in: query
+        description: |-
+          A message for the removed members, up to 255 bytes of UTF-8. Control characters are replaced
+          with U+FFFD.
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: The node is no longer in the room
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RoomRemoval'
+              example:
+                removed: 1
+        '400':
+          description: Bad Request
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                bad_node_id:
+                  $ref: '#/components/examples/bad_node_id'
+                bad_query:
+                  $ref: '#/components/examples/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster-or-older_servers'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+      - scoped:
+        - nodes
   /v1/clusters/{cluster}/rules:
     get:
       tags:
       - access
       summary: Get the access rules
+      description: |-
+        The response is standard JSON by default. If the rules contain comments, send
+        `Accept: application/jsonc` to get the text as it was submitted.
       operationId: get_rules
       parameters:
       - name: cluster
@@ -6757,6 +7190,8 @@ paths:
         If the document is invalid or one of its tests fails, the request is rejected and the error's
         `detail` points to the location of the problem. Existing connections that the new rules do not
         allow are closed.
+
+        The document may contain `//` comments, `/* */` comments and trailing commas.
       operationId: put_rules
       parameters:
       - name: cluster
@@ -8931,7 +9366,8 @@ paths:
       summary: Set a user's daily relay quota
       description: |-
         Use `*` as the user to set the default quota for all users. When a user reaches their quota, all
-        of their allocations are deleted, and they cannot create new ones until midnight UTC.
+        of their allocations are deleted, and they cannot create new ones until midnight UTC. The
+        nodes of an owner count as the user `CLUSTER/OWNER`.
       operationId: put_relay_quota
       parameters:
       - name: user
@@ -8985,7 +9421,7 @@ paths:
       security:
       - admin: []
       - scoped:
-        - admin
+        - relay-credentials
     delete:
       tags:
       - relay
@@ -9029,7 +9465,7 @@ paths:
       security:
       - admin: []
       - scoped:
-        - admin
+        - relay-credentials
   /v1/relay/revocations/{user}:
     put:
       tags:
@@ -9444,7 +9880,7 @@ paths:
       summary: List relay usage by day and user
       description: |-
         Usage records are updated every 5 seconds and retained for 100 days. Traffic from Meetpoint
-        nodes is not included.
+        nodes is listed as the user `CLUSTER/OWNER`. Nodes without an owner are not included.
       operationId: list_relay_usage
       parameters:
       - name: period
@@ -10372,8 +10808,9 @@ components:
           items:
             type: string
           description: |-
-            Selectors for the target peers. Accepts the same values as `from`, plus `same-owner` and
-            `same-room`. Omit this field to allow actions on the server instead of on peers.
+            Selectors for the target peers. Accepts the same values as `from`, plus `same-owner`,
+            `same-room` and `same-tag:PREFIX`. Omit this field to allow actions on the server instead of
+            on peers.
           maxItems: 64
           minItems: 1
       additionalProperties: false
@@ -11553,7 +11990,9 @@ components:
       properties:
         algorithm:
           type: string
-          description: 'The signature algorithm: `EdDSA`, `ES256` or `RS256`.'
+          description: |-
+            The signature algorithm, such as `EdDSA` or `ES256`. An RSA key that does not specify one is
+            listed as `RS256`, and also accepts the other RSA algorithms.
         kid:
           type:
           - string
@@ -11578,6 +12017,13 @@ components:
       - issuer
       - audience
       - keys
+      - node_claim
+      - owner_claim
+      - tags_claim
+      - rooms_claim
+      - name_claim
+      - owner_prefix
+      - warnings
       properties:
         audience:
           type: string
@@ -11603,6 +12049,34 @@ components:
         name:
           type: string
           description: The issuer's name.
+        name_claim:
+          type: string
+          description: The claim that contains the node's name, or an empty string for none.
+        node_claim:
+          type: string
+          description: The claim that must contain the node's ID.
+        oidc_url:
+          type:
+          - string
+          - 'null'
+          description: The URL of the OIDC discovery document, if one is configured.
+        owner_claim:
+          type: string
+          description: The claim that identifies the user.
+        owner_prefix:
+          type: string
+          description: The text that is prepended to each owner.
+        rooms_claim:
+          type: string
+          description: The claim that lists the allowed rooms, or an empty string for none.
+        tags_claim:
+          type: string
+          description: The claim that lists the node's tags, or an empty string for none.
+        warnings:
+          type: array
+          items:
+            type: string
+          description: Possible mistakes in the configuration, such as a missing owner prefix.
     LeaseHolderView:
       type: object
       description: The node that holds a lease.
@@ -12444,8 +12918,9 @@ components:
       description: |-
         The configuration of an issuer.
 
-        Set exactly one of `public_key`, `jwks` and `jwks_url`. An issuer can have up to 16 keys, which
-        must be Ed25519, P-256 or RSA keys.
+        Set exactly one of `public_key`, `jwks`, `jwks_url` and `oidc_url`. An issuer can have up to 16
+        keys, which must be Ed25519, P-256, P-384 or RSA keys. To select a nested claim, separate the
+        levels with dots, as in `realm_access.roles`.
       properties:
         audience:
           type:
@@ -12458,7 +12933,9 @@ components:
           type:
           - string
           - 'null'
-          description: The expected value of the `iss` claim. Defaults to the issuer's name.
+          description: |-
+            The expected value of the `iss` claim. Defaults to the `issuer` of the discovery document,
+            or else to the issuer's name.
           maxLength: 255
           minLength: 1
         jwks:
@@ -12471,13 +12948,61 @@ components:
           - string
           - 'null'
           description: |-
-            The HTTPS URL of a JWK Set. The server first fetches it when it receives a pass signed with
-            an unknown key, and then refreshes it every five minutes.
+            The HTTPS URL of a JWK Set. The server fetches it immediately, every five minutes, and when
+            a pass is signed with an unknown key. If the first request fails, the issuer is still saved,
+            and the response contains `jwks_error`.
+        name_claim:
+          type:
+          - string
+          - 'null'
+          description: |-
+            The claim that contains the node's name, or an empty string for none. Defaults to none if
+            `oidc_url` is set or `node_claim` is `nonce`, and to `name` otherwise.
+          maxLength: 255
+        node_claim:
+          type:
+          - string
+          - 'null'
+          description: The claim that must contain the node's ID. Defaults to `node`. Use `nonce` for ID tokens.
+          maxLength: 255
+          minLength: 1
+        oidc_url:
+          type:
+          - string
+          - 'null'
+          description: |-
+            The issuer URL of an OIDC provider, or the URL of its discovery document. The issuer is only
+            saved if the server can fetch the document and the keys.
+        owner_claim:
+          type:
+          - string
+          - 'null'
+          description: The claim that identifies the user. Defaults to `sub`.
+          maxLength: 255
+          minLength: 1
+        owner_prefix:
+          type:
+          - string
+          - 'null'
+          description: Text to prepend to each owner, which keeps the users of different issuers apart.
+          maxLength: 63
         public_key:
           type:
           - string
           - 'null'
-          description: One or more PEM-encoded public keys.
+          description: One or more PEM-encoded public keys, or a certificate.
+        rooms_claim:
+          type:
+          - string
+          - 'null'
+          description: The claim that lists the allowed rooms, or an empty string for none. Defaults to `rooms`.
+          maxLength: 255
+        tags_claim:
+          type:
+          - string
+          - 'null'
+          description: The claim that lists the node's tags, or an empty string for none. Defaults to `tags`.
+          maxLength: 255
       additionalProperties: false
       oneOf:
       - properties:
@@ -12495,6 +13020,11 @@ components:
             type: string
         required:
         - jwks_url
+      - properties:
+          oidc_url:
+            type: string
+        required:
+        - oidc_url
     NewPublisher:
       type: object
       description: 'A publishing grant: the addresses that a node may publish, and the limits that apply to it.'
@@ -13228,6 +13758,100 @@ components:
           type: string
           description: A human-readable explanation.
           example: alice is behind a port-restricted NAT; bob is behind a full-cone NAT; they established a direct path 90 s ago (in 84 ms)
+    PassCheck:
+      type: object
+      description: The result of checking a pass. Fields that were not evaluated before a rejection are empty.
+      required:
+      - accepted
+      - relay
+      - tags
+      - rooms
+      - warnings
+      properties:
+        accepted:
+          type: boolean
+          description: Whether the server would accept the pass now.
+        claims:
+          type:
+          - object
+          - 'null'
+          description: The decoded claims. Do not trust them unless the pass is accepted.
+        code:
+          type:
+          - string
+          - 'null'
+          description: The error code that the node would receive, such as `bad_pass` or `locked_out`.
+        expires_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: When the pass expires, in milliseconds since the Unix epoch.
+          minimum: 0
+        header:
+          type:
+          - object
+          - 'null'
+          description: The decoded header. Do not trust it unless the pass is accepted.
+        issuer:
+          type:
+          - string
+          - 'null'
+          description: The name of the issuer that signed the pass.
+        name:
+          type:
+          - string
+          - 'null'
+          description: The name that the node would have.
+        node:
+          type:
+          - string
+          - 'null'
+          description: The node's ID.
+        owner:
+          type:
+          - string
+          - 'null'
+          description: The owner, including the issuer's owner prefix.
+        reason:
+          type:
+          - string
+          - 'null'
+          description: The reason for the rejection.
+        relay:
+          type: boolean
+          description: Whether the pass is for relay credentials rather than for a node.
+        rooms:
+          type: array
+          items:
+            type: string
+          description: The rooms that the pass lists. Access rules and removals from rooms are not considered.
+        tags:
+          type: array
+          items:
+            type: string
+          description: The tags that the node would have.
+        warnings:
+          type: array
+          items:
+            type: string
+          description: The claims that are missing or ignored, but do not cause a rejection.
+    PassToCheck:
+      type: object
+      description: A pass to check.
+      required:
+      - pass
+      properties:
+        node:
+          type:
+          - string
+          - 'null'
+          description: The ID of the node that would present the pass. Defaults to the node that it is bound to.
+          pattern: ^[a-z2-7]{51}[aq]$
+        pass:
+          type: string
+          description: The JWT.
+      additionalProperties: false
     PathPage:
       type: object
       description: A page of paths.
@@ -14145,6 +14769,93 @@ components:
           description: |-
             When the node's last membership certificate expires, in seconds since the Unix epoch. Until
             then, the server distributes the revocation to members and to other servers.
+    RoomMemberView:
+      type: object
+      description: A node in a room.
+      required:
+      - id
+      - name
+      - tags
+      - metadata
+      properties:
+        id:
+          type: string
+          description: The node's ID.
+        metadata:
+          type: object
+          description: The metadata that the node provided for this room. The server does not verify it.
+          additionalProperties:
+            type: string
+          propertyNames:
+            type: string
+        name:
+          type: string
+          description: The node's name.
+        owner:
+          type:
+          - string
+          - 'null'
+          description: The user who owns the node, if any.
+        tags:
+          type: array
+          items:
+            type: string
+          description: The node's tags.
+    RoomPage:
+      type: object
+      description: A page of rooms.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/RoomSummary'
+          description: The rooms, sorted by name.
+        next:
+          type:
+          - string
+          - 'null'
+          description: Cursor for the next page, to be sent as `after`. `null` on the last page.
+    RoomRemoval:
+      type: object
+      description: The result of removing a member or closing a room.
+      required:
+      - removed
+      properties:
+        removed:
+          type: integer
+          description: The number of members that were removed. Earlier passes are blocked even if this is 0.
+          minimum: 0
+    RoomSummary:
+      type: object
+      description: A room that has at least one member.
+      required:
+      - name
+      - member_count
+      properties:
+        member_count:
+          type: integer
+          description: The number of nodes in the room.
+          minimum: 0
+        name:
+          type: string
+          description: The room's name.
+    RoomView:
+      type: object
+      description: A room and its members.
+      required:
+      - name
+      - members
+      properties:
+        members:
+          type: array
+          items:
+            $ref: '#/components/schemas/RoomMemberView'
+          description: The nodes that are currently in the room.
+        name:
+          type: string
+          description: The room's name.
     ScopedTokenList:
       type: object
       description: A list of scoped API tokens.
@@ -15019,8 +15730,10 @@ components:
           description: The IDs of blocks that the directory lists for the node but that the node no longer holds.
     Tag:
       type: string
-      description: A tag that access rules can use to select nodes.
-      pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+      description: |-
+        A tag that access rules can use to select nodes. At most 255 characters if all of them are
+        ASCII, and at most 63 otherwise.
+      pattern: ^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$
     TemperatureSyncBody:
       type: object
       description: The state of the client's local copy of the block temperatures.
@@ -16798,7 +17511,7 @@ tags:
 - name: join-tokens
   description: Manage the tokens that nodes use to join a cluster.
 - name: access
-  description: Control access for your application's users with pass (JWT) issuers, access rules and lockouts.
+  description: Control access for your application's users with pass (JWT) issuers, access rules, rooms and lockouts.
 - name: relay
   description: Manage TURN credentials and allocations. Requires the relay to be enabled.
 - name: events
