@@ -1,6 +1,7 @@
 /* Calls the functions for passes, keys and rooms, also in ways that are wrong.
  *
- *     passes URL     of a server on this machine. $PYTHON runs $BACKEND, which signs passes. */
+ *     passes URL     of a server on this machine. $PYTHON runs $BACKEND, which signs passes.
+ *                    $CLI is the meetpoint binary. */
 #include <pthread.h>
 
 #include "expect.h"
@@ -20,6 +21,17 @@ static void *wait_for_the_end(void *room) {
     meetpoint_set_timeout(PATIENCE);
     FAILS(MEETPOINT_NODE_ENDED, "left the room", meetpoint_room_next_joined(room, &member));
     return NULL;
+}
+
+static void closed_room(meetpoint_node *ann) {
+    meetpoint_room *room;
+    meetpoint_member *member;
+    WORKS(meetpoint_node_room(ann, "Friday night", NULL, &room));
+
+    EXPECT(!system("\"$CLI\" rooms close 'Friday night' --reason 'Good night'"));
+    FAILS(MEETPOINT_REFUSED, "room_closed", meetpoint_room_next_joined(room, &member));
+    EXPECT(!strcmp(meetpoint_error_detail(), "Good night"));
+    meetpoint_room_free(room);
 }
 
 static void rooms(meetpoint_node *ann, meetpoint_node *ben) {
@@ -81,6 +93,7 @@ int main(int count, char **arguments) {
     WORKS(meetpoint_node_start_with_pass(keyed, fetch, "ann", &ann));
     WORKS(meetpoint_node_start_with_pass(plain, fetch, "ben", &ben));
     rooms(ann, ben);
+    closed_room(ann);
     meetpoint_node_free(ann);
     meetpoint_node_free(ben);
     puts("passes, keys and rooms do what the header says");

@@ -20,7 +20,7 @@ def sign(owner: str, node_id: str, seconds: int = 600) -> str:
         "exp": int(time.time()) + seconds,
         "node": node_id,
         "tags": ["player"],
-        "rooms": ["game"],
+        "rooms": ["game", "Friday night"],
     }
     signed = b".".join(encoded(json.dumps(part).encode()) for part in ({"alg": "RS256"}, claims))
     command = ["openssl", "dgst", "-sha256", "-sign", os.environ["ISSUER_KEY"]]

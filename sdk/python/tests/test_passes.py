@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import subprocess
 import unittest
 from functools import partial
 
@@ -35,6 +37,16 @@ class Passes(unittest.IsolatedAsyncioTestCase):
                 await soon(ann.room("other"))
             self.assertEqual(caught.exception.code, "access_denied")
             self.assertIn("room:other", caught.exception.detail)
+
+    async def test_a_removed_member_receives_the_reason(self) -> None:
+        async with user("cat") as cat, await cat.room("Friday night") as room:
+            command = [os.environ["CLI"], "rooms", "remove", "Friday night", cat.id, "--reason", "Too loud"]
+            await asyncio.to_thread(subprocess.check_output, command)
+
+            with self.assertRaises(meetpoint.Refused) as caught:
+                await soon(room.next_joined())
+            self.assertEqual(caught.exception.code, "removed_from_room")
+            self.assertEqual(caught.exception.detail, "Too loud")
 
     async def test_a_room_is_listed_and_left_while_a_task_waits(self) -> None:
         async with node("host") as host:
