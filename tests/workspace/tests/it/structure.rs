@@ -128,9 +128,10 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "sdk/agent/src",
         &[
-            "api counters keepalive requests small stun synthetic testing",
+            "api counters keepalive requests small stun synthetic",
             "backoff network route",
             "env",
+            "testing",
             "control leases nat path rooms",
             "netcheck relay",
             "agent",
