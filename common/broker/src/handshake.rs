@@ -43,6 +43,10 @@ use crate::{Broker, millis};
 /// The retry delay for a node that is awaiting approval.
 const APPROVAL_RETRY_MS: u64 = 5_000;
 
+/// The retry delay while an issuer's keys are unavailable. With exponential backoff, a starting node
+/// could time out without trying again after the keys have arrived.
+const KEYS_RETRY_MS: u64 = 3_000;
+
 impl Broker {
     /// Handles the messages from the request that opened a connection.
     pub(crate) fn handle_early_join(
@@ -352,6 +356,11 @@ impl Broker {
             && let Some(cause) = &refusal.detail
         {
             refusal.hint = format!("the server cannot accept new nodes right now ({cause}); try again later");
+        }
+        if code == Code::KeysUnavailable {
+            // Nodes display only the hint, but the detail tells an outage from an unknown key.
+            refusal.hint = refusal.detail.clone().unwrap_or(refusal.hint);
+            refusal = refusal.retry_after_ms(KEYS_RETRY_MS);
         }
         if code == Code::ApprovalPending {
             refusal = refusal.retry_after_ms(APPROVAL_RETRY_MS);

@@ -130,8 +130,8 @@ codes! {
         "too many attempts were made from this address; try again after the retry delay";
     /// The server or the cluster has reached a capacity limit.
     ServerFull = "server_full",
-        "the server has reached a limit, such as its `max-nodes` setting or the cluster's `max_nodes`, or \
-         is waiting for the keys of a pass issuer; the node will retry automatically";
+        "the server has reached a limit, such as its `max-nodes` setting or the cluster's `max_nodes`; the \
+         node will retry automatically";
     /// Too many nodes are connected from this address.
     SourceFull = "source_full",
         "too many nodes are connected from this address; disconnect some of them, or ask the operator to \
@@ -315,6 +315,10 @@ codes! {
     /// A moderator closed the room. The error detail is the moderator's reason.
     RoomClosed = "room_closed",
         "the room was closed; to enter again, use a pass (JWT) that was issued afterward";
+    /// The server does not know the key that signed the pass (JWT), and cannot fetch it right now.
+    KeysUnavailable = "keys_unavailable",
+        "the server cannot fetch the pass issuer's keys right now; try again later, or ask the operator to \
+         check `meetpoint issuers list`";
 }
 
 impl Code {
@@ -326,6 +330,7 @@ impl Code {
             Self::ApprovalPending
                 | Self::ClusterChanged
                 | Self::HandshakeTimeout
+                | Self::KeysUnavailable
                 | Self::NoCandidates
                 | Self::NoPath
                 | Self::PassExpired

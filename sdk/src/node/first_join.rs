@@ -31,7 +31,7 @@ pub(super) async fn wait_for_first_join(
     waits_for_portal: bool,
 ) -> Option<Stage> {
     let mut warned_unreachable = false;
-    let mut warned_full = false;
+    let mut warned_busy = false;
     let mut warned_approval = false;
     let mut was_behind_portal = false;
 
@@ -52,8 +52,10 @@ pub(super) async fn wait_for_first_join(
             warned_unreachable = true;
             tracing::warn!("no server is reachable yet; retrying: {failures}");
         }
-        if failures.refusal_with(Code::ServerFull).is_some() && !warned_full {
-            warned_full = true;
+        let busy =
+            failures.refusal_with(Code::ServerFull).or_else(|| failures.refusal_with(Code::KeysUnavailable));
+        if busy.is_some() && !warned_busy {
+            warned_busy = true;
             tracing::warn!("{failures}");
         }
 

@@ -140,7 +140,10 @@ pub(crate) enum ServiceError {
          are in sync"
     )]
     PassExpired { ago_s: u64 },
-    #[error("failed to fetch the pass issuer's keys; run `meetpoint issuers list` for details")]
+    #[error(
+        "the server failed to fetch the pass issuer's keys; try again later, or run `meetpoint issuers \
+         list` for details"
+    )]
     KeysUnavailable,
     #[error(
         "the signature does not match any of the issuer's known keys; check the signing key, or if it \
@@ -272,7 +275,7 @@ impl ServiceError {
             Self::PublicationInUse => (P::PublicationInUse, None),
             Self::BadPass(_) => (P::BadPass, Some(Code::BadPass)),
             Self::PassExpired { .. } => (P::BadPass, Some(Code::PassExpired)),
-            Self::KeysUnavailable | Self::UnknownKey { .. } => (P::Overloaded, Some(Code::ServerFull)),
+            Self::KeysUnavailable | Self::UnknownKey { .. } => (P::Overloaded, Some(Code::KeysUnavailable)),
             Self::LockedOut => (P::LockedOut, Some(Code::LockedOut)),
             Self::UnknownLockout => (P::UnknownLockout, None),
             Self::UnknownIssuer => (P::UnknownIssuer, None),

@@ -53,19 +53,20 @@ impl Service {
         self.cache.access.issuers()
     }
 
-    /// A warning for each cluster that has an issuer and no rules.
+    /// Warns about clusters that have an issuer but no rules, or an issuer with a failing key fetch.
     pub(crate) fn issuer_warnings(&self) -> Vec<Warning> {
         let issuers = self.issuers();
-        let is_open = |cluster: &&Arc<Cluster>| {
-            self.cache.access.rules(cluster.id).is_none()
-                && issuers.iter().any(|issuer| issuer.row.cluster == cluster.id)
-        };
-        self.cache
-            .clusters()
-            .values()
-            .filter(is_open)
-            .map(|cluster| Warning::IssuerWithoutRules(cluster.name.clone()))
-            .collect()
+        let mut warnings = Vec::new();
+        for cluster in self.cache.clusters().values() {
+            let mut own = issuers.iter().filter(|issuer| issuer.row.cluster == cluster.id).peekable();
+            if own.peek().is_some() && self.cache.access.rules(cluster.id).is_none() {
+                warnings.push(Warning::IssuerWithoutRules(cluster.name.clone()));
+            }
+            if own.any(|issuer| issuer.jwks.as_ref().is_some_and(|jwks| jwks.error().is_some())) {
+                warnings.push(Warning::IssuerKeysUnavailable(cluster.name.clone()));
+            }
+        }
+        warnings
     }
 
     /// Adds or replaces an issuer. Its nodes stay until their passes end.

@@ -244,9 +244,8 @@ impl Service {
         let Some(jwks) = &issuer.jwks else { return Ok(()) };
         pass.claims.check_times(now)?;
 
-        // A known `kid` is worth one attempt, because simple backends reuse it for a new key.
-        if pass.has_kid_of(&issuer.row.keys) && jwks.has_missed() {
-            return Ok(());
+        if pass.has_kid_of(&issuer.row.keys) {
+            return self.refresh_known_kid(Instant::now(), jwks).await;
         }
         self.refresh_keys(Instant::now(), jwks).await
     }

@@ -107,6 +107,9 @@ pub enum Warning {
     },
     /// This cluster admits nodes by passes, but has no access rules.
     IssuerWithoutRules(ClusterName),
+    /// The last attempt to fetch the keys of one of this cluster's issuers failed. The URL and the
+    /// cause are omitted, because the status is public.
+    IssuerKeysUnavailable(ClusterName),
     /// The name of the seed that is this server leads to other addresses than this server's.
     SeedElsewhere {
         /// The seed.
@@ -149,6 +152,7 @@ impl Warning {
             Self::RelayPrivate { .. } => "relay_private",
             Self::SeedDown { .. } => "seed_down",
             Self::IssuerWithoutRules(_) => "issuer_without_rules",
+            Self::IssuerKeysUnavailable(_) => "issuer_keys_unavailable",
             Self::SeedElsewhere { .. } => "seed_elsewhere",
         }
     }
@@ -213,16 +217,29 @@ impl fmt::Display for Warning {
             }
             Self::RelayIpMissing(ip) => relay_ip_missing(f, *ip),
             Self::NoRelay(cluster) => no_relay(f, cluster),
-            Self::IssuerWithoutRules(cluster) => write!(
-                f,
-                "cluster {cluster} has an issuer but no access rules, so every user can reach every \
-                 node; set rules with `meetpoint rules set FILE`",
-            ),
+            Self::IssuerWithoutRules(cluster) => issuer_without_rules(f, cluster),
+            Self::IssuerKeysUnavailable(cluster) => issuer_keys_unavailable(f, cluster),
             Self::RelayPrivate { cluster, ip } => relay_private(f, cluster, *ip),
             Self::SeedDown { cluster, seed, is_unverified } => seed_down(f, cluster, seed, *is_unverified),
             Self::SeedElsewhere { seed, at, external } => seed_elsewhere(f, seed, *at, *external),
         }
     }
+}
+
+fn issuer_without_rules(f: &mut fmt::Formatter<'_>, cluster: &ClusterName) -> fmt::Result {
+    write!(
+        f,
+        "cluster {cluster} has an issuer but no access rules, so every user can reach every node; set \
+         rules with `meetpoint rules set FILE`",
+    )
+}
+
+fn issuer_keys_unavailable(f: &mut fmt::Formatter<'_>, cluster: &ClusterName) -> fmt::Result {
+    write!(
+        f,
+        "failed to fetch an issuer's keys, so passes (JWTs) signed with a new key cannot be accepted; run \
+         `meetpoint issuers list --cluster {cluster}` for the cause",
+    )
 }
 
 fn udp_proxy(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {

@@ -134,6 +134,20 @@ async fn damaged_and_expired_passes_do_not_flood_the_provider() {
 }
 
 #[tokio::test]
+async fn an_unknown_key_does_not_block_a_rotation_that_reuses_the_kid() {
+    let (url, provider) = Provider::start().await;
+    let (server, _dir) = Running::fresh(&[]).await;
+    provider.lock().documents = json!({ "/keys": jwks(8) });
+    provider.lock().documents["/keys"]["keys"][0]["kid"] = jwks(9)["keys"][0]["kid"].clone();
+    put(&server, "issuers/app", json!({ "jwks_url": format!("{url}/keys") })).await;
+    assert_eq!(check(&server, &sign(7, &json!({}))).await["code"], "bad_pass");
+
+    provider.lock().documents["/keys"] = jwks(9);
+    assert_eq!(check(&server, &sign(9, &json!({}))).await["accepted"], true);
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
 async fn claims_are_read_in_the_forms_that_providers_use() {
     let (server, _dir) = Running::fresh(&[]).await;
     for (setting, value, claims, field, expected) in [

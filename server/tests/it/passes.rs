@@ -130,7 +130,8 @@ async fn fetched_keys_follow_a_rotation_and_outlast_an_outage_and_a_restart() {
     server.stop().await.unwrap();
 
     let server = Running::start(config(dir.path(), &[])).await.unwrap();
-    assert_eq!(user(4, "ann", 8).is_refused(server.info.http).await, Code::ServerFull);
+    assert_eq!(user(4, "ann", 8).is_refused(server.info.http).await, Code::KeysUnavailable);
+    assert!(get("/v1/status").viewer(&server).await.text.contains("issuer_keys_unavailable"));
     assert!(read(&server, "issuers").await.json()["items"][0]["jwks_error"].is_string());
     user(4, "ann", 9).joins(server.info.http).await;
     server.stop().await.unwrap();

@@ -71,6 +71,7 @@ const RETRIED: &[Code] = &[
     Code::ApprovalPending,
     Code::Renamed,
     Code::PassExpired,
+    Code::KeysUnavailable,
     // Not a verdict on this node's membership: a server that sends one is confused.
     Code::PublicSeedInPrivateCluster,
     Code::BadSeedInPublicCluster,

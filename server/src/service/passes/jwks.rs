@@ -22,7 +22,10 @@ use crate::store::issuers::{self, KeySource};
 const FETCH_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of fetches without new keys after which [`SLOW_FETCH_INTERVAL`] applies.
 const MAX_MISSES: u32 = 3;
-const SLOW_FETCH_INTERVAL: Duration = Duration::from_secs(30);
+/// Must leave time for a fetch and a retry within the 30 s that a node allows for its first join.
+const SLOW_FETCH_INTERVAL: Duration = Duration::from_secs(20);
+/// Replaces [`SLOW_FETCH_INTERVAL`] after a failure, so that a first join survives a short outage.
+const OUTAGE_FETCH_INTERVAL: Duration = Duration::from_secs(10);
 /// Limits how long a `Retry-After` header can keep a withdrawn key in use.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3_600);
 /// The number of passes that can wait for one source. Additional nodes retry.
@@ -45,6 +48,8 @@ struct History {
     has_succeeded: bool,
     /// The number of fetches since the keys last changed or were refreshed on schedule.
     misses: u32,
+    /// Whether one of those fetches was for a pass with a known `kid`.
+    has_missed_known_kid: bool,
     error: Option<FetchError>,
 }
 
@@ -54,6 +59,7 @@ impl History {
         let interval = match self.misses {
             0 => Duration::ZERO,
             1..MAX_MISSES => FETCH_INTERVAL,
+            _ if self.error.is_some() => OUTAGE_FETCH_INTERVAL,
             _ => SLOW_FETCH_INTERVAL,
         };
         let requested = self.error.as_ref().and_then(|error| error.retry_after).unwrap_or_default();
@@ -68,10 +74,15 @@ impl History {
         self.misses = self.misses.saturating_add(1);
     }
 
+    const fn clear_misses(&mut self) {
+        self.misses = 0;
+        self.has_missed_known_kid = false;
+    }
+
     /// Records whether a fetch changed the keys, and logs the first of consecutive failures.
     fn finish(&mut self, outcome: Result<bool, FetchError>) {
         match &outcome {
-            Ok(true) => self.misses = 0,
+            Ok(true) => self.clear_misses(),
             Err(error) if self.error.is_none() => {
                 warn!(%error, "failed to fetch issuer keys; continuing with cached keys");
             }
@@ -101,12 +112,6 @@ impl Jwks {
     pub(in crate::service) fn reset(&self, error: Option<FetchError>) {
         *self.history.lock() = History { error, ..History::default() };
     }
-
-    /// Returns whether a pass has already caused a fetch that found no new keys.
-    pub(super) fn has_missed(&self) -> bool {
-        let in_progress = u32::from(self.fetching.try_lock().is_err());
-        self.history.lock().misses > in_progress
-    }
 }
 
 impl Service {
@@ -118,13 +123,30 @@ impl Service {
         for issuer in known.iter() {
             let Some(jwks) = &issuer.jwks else { continue };
             fetches.push(async move {
-                jwks.history.lock().misses = 0;
+                jwks.history.lock().clear_misses();
                 if self.refresh_keys(requested, jwks).await.is_ok() {
-                    jwks.history.lock().misses = 0;
+                    jwks.history.lock().clear_misses();
                 }
             });
         }
         join_all(fetches).await;
+    }
+
+    /// Fetches the keys for a pass with a known `kid` but a wrong signature. This is worth one
+    /// attempt, because simple backends reuse the `kid` for a new key.
+    pub(super) async fn refresh_known_kid(
+        &self,
+        requested: Instant,
+        jwks: &Jwks,
+    ) -> Result<(), ServiceError> {
+        if jwks.history.lock().has_missed_known_kid {
+            return Ok(());
+        }
+        self.refresh_keys(requested, jwks).await?;
+
+        let mut history = jwks.history.lock();
+        history.has_missed_known_kid = history.misses > 0;
+        Ok(())
     }
 
     /// Waits for a fetch that starts after `requested`. Concurrent callers share it.
@@ -182,7 +204,8 @@ mod tests {
         for (outcome, delay_s) in [
             (Ok(false), 2),
             (limited(None), 2),
-            (Ok(false), 30),
+            (Ok(false), 20),
+            (limited(None), 10),
             (limited(Some(Duration::from_secs(90))), 90),
             (limited(Some(Duration::MAX)), 3_600),
             (Ok(true), 0),
