@@ -22,7 +22,8 @@ pub(crate) enum IssuersCommand {
     /// Add an issuer of passes (JWTs).
     ///
     /// The server accepts passes signed by this issuer, which is typically your application's
-    /// backend or login provider. An existing issuer with the same name is replaced.
+    /// backend or login provider. An existing issuer with the same name is replaced, but keeps
+    /// its owner prefix and `--*-claim` settings unless you specify them.
     Add(Box<AddIssuerArgs>),
     /// List the issuers.
     List,
@@ -97,7 +98,8 @@ pub(crate) struct AddIssuerArgs {
     name_claim: Option<String>,
     /// Text to prepend to each owner, such as `google:`.
     ///
-    /// Without a prefix, users of different issuers who have the same ID are the same owner.
+    /// Without a prefix, users of different issuers who have the same ID are the same owner. Use
+    /// `-` to remove the prefix of an existing issuer.
     #[arg(long, value_name = "PREFIX")]
     owner_prefix: Option<String>,
 }

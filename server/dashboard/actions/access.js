@@ -56,10 +56,28 @@ export function removeRules(store) {
   });
 }
 
+/**
+ * Returns the settings to save. An existing issuer keeps its owner prefix and claim mapping by default.
+ * @type {(fields: Fields, previous?: Record<string, any>) => Fields}
+ */
+function issuerSettings({ issuer, audience, prefix, claim }, previous = {}) {
+  const isOidc = previous.oidc_url || previous.node_claim === 'nonce';
+  const defaults = { owner_prefix: '', node_claim: 'node', owner_claim: 'sub', tags_claim: 'tags', rooms_claim: 'rooms', name_claim: isOidc ? '' : 'name' };
+  const kept = Object.entries(defaults).filter(([key, value]) => (previous[key] ?? value) !== value).map(([key]) => [key, previous[key]]);
+  const entered = Object.entries({ issuer, audience, owner_prefix: prefix, node_claim: claim }).filter(([, value]) => value);
+
+  return { ...Object.fromEntries([...kept, ...entered]), ...(prefix === '-' && { owner_prefix: '' }) };
+}
+
 /** @type {(store: Store, known: Issuer[]) => void} */
 export function addIssuer(store, known) {
-  /** @type {(keys: string) => boolean} */
-  const isUrl = (keys) => /^https?:/.test(keys);
+  /** @type {(fields: Fields) => Issuer | undefined} */
+  const previous = ({ name }) => known.find((one) => one.name === name);
+  /** @type {(fields: Fields) => { property: string, option: string[] }} */
+  const source = ({ keys, oidc }) => {
+    if (oidc) return { property: 'oidc_url', option: flag('oidc', keys || 'URL') };
+    return /^https?:/.test(keys) ? { property: 'jwks_url', option: flag('jwks-url', keys) } : { property: 'public_key', option: flag('key', 'public.pem') };
+  };
   // A private key must not leave the browser. In a JWK it is the member `d`.
   /** @type {(event: { target: HTMLTextAreaElement }) => void} */
   const oninput = ({ target }) => target.setCustomValidity(/PRIVATE KEY|"d"\s*:/.test(target.value) ? 'This is a private key. Enter the public key instead.' : '');
@@ -67,21 +85,27 @@ export function addIssuer(store, known) {
     title: 'Add issuer',
     fields: [
       field('name', 'Name', { required: true, maxlength: 63, pattern: SEGMENT }),
-      field('keys', 'Public keys', { required: true, rows: 4, oninput, help: 'Paste the keys in PEM format, or enter a JWKS URL. For an OpenID Connect provider, use “meetpoint issuers add --oidc”.' }),
+      field('keys', 'Public keys', { required: true, rows: 4, oninput, help: 'Paste the keys in PEM format, or enter the URL of a JWKS or an OpenID Connect provider.' }),
+      field('oidc', 'This is the URL of an OpenID Connect provider', { type: 'checkbox' }),
       field('prefix', 'Owner prefix', { help: 'Keeps this issuer’s users apart from users with the same ID at other issuers.' }),
-      field('issuer', 'Issuer claim (iss)', { maxlength: 255, placeholder: 'Defaults to the name' }),
+      field('issuer', 'Issuer claim (iss)', { maxlength: 255, placeholder: 'Defaults to the name or the provider’s URL' }),
       field('audience', 'Audience claim (aud)', { maxlength: 255, placeholder: `meetpoint:${store.cluster.name}` }),
+      field('claim', 'Node ID claim', { maxlength: 255, help: 'To accept ID tokens, enter “nonce” and use your client ID as the audience.' }),
     ],
     effects: (/** @type {Fields} */ { name }) => [
       `Anyone with the matching private key will be able to add nodes to cluster “${store.cluster.name}”, with any owner and tags.`,
-      known.some((one) => one.name === name) && `This will replace the existing issuer “${name}”.`,
+      previous({ name }) && `This will replace the existing issuer “${name}”. Its owner prefix and claim mapping are kept unless you enter new values. To remove the prefix, enter “-”.`,
     ],
-    command: (/** @type {Fields} */ { name, keys, prefix, issuer, audience }) => ['issuers', 'add', name || 'NAME', isUrl(keys) ? flag('jwks-url', keys) : flag('key', 'public.pem'), flag('issuer', issuer), flag('audience', audience), flag('owner-prefix', prefix)],
+    command: (/** @type {Fields} */ fields) => [
+      'issuers', 'add', fields.name || 'NAME', source(fields).option,
+      ...Object.entries(issuerSettings(fields, previous(fields))).map(([key, value]) => flag(key.replace('_', '-'), value || '-')),
+    ],
     verb: 'Add',
-    async run(/** @type {Fields} */ { name, keys, prefix, issuer, audience }) {
-      const added = await change('PUT', `${store.base()}/issuers/${seg(name)}`, { [isUrl(keys) ? 'jwks_url' : 'public_key']: keys, issuer: issuer || undefined, audience: audience || undefined, owner_prefix: prefix || undefined });
+    async run(/** @type {Fields} */ fields) {
+      const body = { [source(fields).property]: fields.keys, ...issuerSettings(fields, previous(fields)) };
+      const added = await change('PUT', `${store.base()}/issuers/${seg(fields.name)}`, body);
       const warnings = [added.jwks_error, ...added.warnings].filter(Boolean);
-      return [`Issuer ${name} added.`, ...warnings].join(' Warning: ');
+      return [`Issuer ${fields.name} ${previous(fields) ? 'updated' : 'added'}.`, ...warnings].join(' Warning: ');
     },
   });
 }

@@ -84,8 +84,8 @@ async fn add(server: &ServerArgs, path: &str, args: &AddIssuerArgs) -> Result<()
         fields.retain(|_, value| !value.is_null());
     }
 
-    // The API disables a claim with an empty string, but an empty option counts as omitted.
-    for field in ["tags_claim", "rooms_claim", "name_claim"] {
+    // The API disables a setting with an empty string, but an empty option counts as omitted.
+    for field in ["tags_claim", "rooms_claim", "name_claim", "owner_prefix"] {
         if body[field] == "-" {
             body[field] = json!("");
         }
@@ -97,12 +97,19 @@ async fn add(server: &ServerArgs, path: &str, args: &AddIssuerArgs) -> Result<()
         body[field] = keys;
     }
 
+    let client = Client::new(server, Access::Change)?;
+    let known: Vec<Value> = answer::parse(&client.items(path).await?)?;
+    let previous = known.iter().find(|issuer| issuer["name"] == args.name);
+    let kept = previous.map(|previous| keep_settings(previous, &mut body)).unwrap_or_default();
+
     let path = format!("{path}/{}", segment(&args.name));
-    let response = Client::new(server, Access::Change)?.put(&path, &body).await?;
+    let response = client.put(&path, &body).await?;
     let added: IssuerView = answer::parse(&response)?;
     show(server, &response, || {
+        let verb = if previous.is_some() { "updated" } else { "added" };
+        let kept = if kept.is_empty() { String::new() } else { format!("\nkept {}", kept.join(" ")) };
         format!(
-            "added issuer {}; its passes (JWTs) must have the claims iss={:?} and aud={:?}",
+            "{verb} issuer {}; its passes (JWTs) must have the claims iss={:?} and aud={:?}{kept}",
             args.name, added.issuer, added.audience
         )
     })?;
@@ -114,10 +121,44 @@ async fn add(server: &ServerArgs, path: &str, args: &AddIssuerArgs) -> Result<()
     };
     let fetch_warning =
         added.jwks_error.map(|error| format!("failed to fetch the issuer's keys, so {effect}: {error}"));
-    for warning in fetch_warning.into_iter().chain(added.warnings) {
+    let renames_owners = previous.is_some_and(|previous| {
+        ["owner_prefix", "owner_claim"].into_iter().any(|field| previous[field] != response[field])
+    });
+    let owner_warning = renames_owners.then(|| {
+        "the owner prefix or owner claim has changed; update any rules, lockouts and relay quotas that \
+         refer to this issuer's users"
+            .to_owned()
+    });
+    for warning in fetch_warning.into_iter().chain(owner_warning).chain(added.warnings) {
         output::warn(format_args!("warning: {}", printable(&warning)));
     }
     Ok(())
+}
+
+/// Copies the custom claims and owner prefix that `body` omits, and returns them as options.
+fn keep_settings(previous: &Value, body: &mut Value) -> Vec<String> {
+    let is_oidc = previous["oidc_url"].is_string() || previous["node_claim"] == "nonce";
+    let defaults = [
+        ("owner_prefix", ""),
+        ("node_claim", "node"),
+        ("owner_claim", "sub"),
+        ("tags_claim", "tags"),
+        ("rooms_claim", "rooms"),
+        ("name_claim", if is_oidc { "" } else { "name" }),
+    ];
+
+    let mut kept = Vec::new();
+    for (field, default) in defaults {
+        if let Some(value) = previous[field].as_str()
+            && value != default
+            && body.get(field).is_none()
+        {
+            body[field] = json!(value);
+            let value = if value.is_empty() { "-" } else { value };
+            kept.push(format!("--{} {}", field.replace('_', "-"), printable(value)));
+        }
+    }
+    kept
 }
 
 /// The request's field for a file's keys, and its value. A private key must not leave this machine.

@@ -210,6 +210,31 @@ impl NewIssuer {
         })
     }
 
+    /// Warns about each setting of a replaced issuer that changes only because it was omitted.
+    fn reset_warnings(&self, old: &IssuerRow, new: &IssuerRow) -> Vec<String> {
+        let settings = [
+            ("issuer", &self.issuer, &old.issuer, &new.issuer),
+            ("audience", &self.audience, &old.audience, &new.audience),
+            ("node_claim", &self.node_claim, &old.mapping.node, &new.mapping.node),
+            ("owner_claim", &self.owner_claim, &old.mapping.owner, &new.mapping.owner),
+            ("tags_claim", &self.tags_claim, &old.mapping.tags, &new.mapping.tags),
+            ("rooms_claim", &self.rooms_claim, &old.mapping.rooms, &new.mapping.rooms),
+            ("name_claim", &self.name_claim, &old.mapping.name, &new.mapping.name),
+            ("owner_prefix", &self.owner_prefix, &old.mapping.owner_prefix, &new.mapping.owner_prefix),
+        ];
+
+        let mut warnings = Vec::new();
+        for (field, given, old, new) in settings {
+            if given.is_none() && old != new {
+                warnings.push(format!(
+                    "`{field}` was omitted, so it changed from {old:?} to {new:?}; to undo this, add the \
+                     issuer again with the previous value"
+                ));
+            }
+        }
+        warnings
+    }
+
     /// Completes the row with what the issuer publishes. A failing `jwks_url` is returned instead
     /// of being rejected, because a backend may register itself before it starts listening.
     async fn fetch_into(&self, row: &mut IssuerRow) -> Result<Option<FetchError>, String> {
@@ -264,6 +289,7 @@ pub(crate) async fn list(
 ///
 /// Nodes that have already joined stay connected until their passes (JWTs) expire. To rotate a key,
 /// configure both the old and the new key until all passes signed with the old key have expired.
+/// Omitted settings return to their defaults, and `warnings` lists those that changed as a result.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/issuers/{name}", tag = "access", operation_id = "put_issuer", security(("admin" = [])),
     request_body = NewIssuer,
@@ -281,13 +307,18 @@ pub(crate) async fn put(
     let invalid = |detail: String| Problem::new(ProblemCode::Invalid, detail);
     let mut row = body.check(&cluster, &name).map_err(invalid)?;
     let fetch_error = body.fetch_into(&mut row).await.map_err(invalid)?;
+
+    let is_target = |known: &&Issuer| known.row.cluster == cluster.id && known.row.name == name;
+    let resets = app.service.issuers().iter().find(is_target).map(|old| body.reset_warnings(&old.row, &row));
     app.service.put_issuer(UnixMs::now(), actor, &cluster, row).await?;
 
     let all = app.service.issuers();
-    let saved = all.iter().find(|known| known.row.cluster == cluster.id && known.row.name == name);
-    let saved = saved.ok_or(ServiceError::UnknownIssuer)?;
+    let saved = all.iter().find(is_target).ok_or(ServiceError::UnknownIssuer)?;
     saved.set_fetch_error(fetch_error);
-    Ok(Json(IssuerView::new(saved, &all)))
+
+    let mut view = IssuerView::new(saved, &all);
+    view.warnings.extend(resets.unwrap_or_default());
+    Ok(Json(view))
 }
 
 /// Remove an issuer
