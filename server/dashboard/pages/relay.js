@@ -9,7 +9,7 @@ export function relay(store) {
   const off = h('div', { class: 'note' }, h('b', {}, 'Disabled'), h('p', {}, 'The relay is not enabled on this server. Start the server with ', h('code', {}, '--relay-ip'), ' to relay traffic between nodes that cannot connect directly.'));
   const missing = h('div', { class: 'note' });
   const list = table('Allocations', [
-    { title: 'User', cut: true, cell: (one) => user(store, one.user) },
+    { title: 'User', cut: true, cell: (one) => (one.account ? h('span', {}, h('bdi', {}, one.account), ' ', user(store, one.user)) : user(store, one.user)) },
     { title: 'Relay', cell: (one) => h('a', { href: '#/servers' }, one.relay), value: (one) => one.relay },
     { title: 'Client', cell: (one) => h('code', {}, one.client) },
     { title: 'Transport', minor: true, cell: (one) => one.transport },

@@ -65,6 +65,11 @@ impl NodeAccounts {
         }
     }
 
+    /// Returns the account that is charged for a TURN user, if that user is a node with an owner.
+    pub(crate) fn account_of(&self, user: &str) -> Option<Arc<str>> {
+        self.sessions.lock().accounts.get(&user_presence(user)?).cloned().flatten()
+    }
+
     /// Replaces the sessions in a relay's report with their accounts, and drops those without one.
     /// A seed can only report on the nodes of its `cluster`.
     pub(crate) fn charge_owners(&self, usage: Usage, cluster: Option<&ClusterName>) -> Usage {
@@ -72,8 +77,8 @@ impl NodeAccounts {
 
         let mut charged = Usage::new();
         for (mut user, [to_peer, to_client]) in usage {
-            if let Some(presence) = user_presence(&user) {
-                let account = self.sessions.lock().accounts.get(&presence).cloned().flatten();
+            if user_presence(&user).is_some() {
+                let account = self.account_of(&user);
                 let Some(account) = account.filter(|account| account.starts_with(&prefix)) else { continue };
                 user = account.to_string();
             }

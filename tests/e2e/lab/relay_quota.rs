@@ -70,6 +70,12 @@ impl Deployment<'_> {
         let relayed = runtime.block_on(connect(&phone.node, &laptop.node));
         assert_eq!(relayed[0].path().borrow().kind, PathKind::Relayed);
         runtime.block_on(echo(&relayed[0], &relayed[1], &vec![7; MESSAGE_LEN]));
+        let sessions = || self.list("/v1/relay/sessions");
+        wait_until(
+            || sessions().iter().any(|row| row["account"] == "default/ann"),
+            || json!(sessions()).to_string(),
+        );
+
         let usage = || self.list("/v1/relay/usage");
         let is_counted = |row: &Value| {
             // Each direction may use the sender's allocation, the receiver's, or both.

@@ -56,6 +56,8 @@ struct Session {
     /// A server of an earlier release names none.
     relay: Option<String>,
     user: String,
+    /// The name under which a node appears in usage and quotas.
+    account: Option<String>,
     client: String,
     relayed: Vec<String>,
     lifetime_left_s: u64,
@@ -189,7 +191,7 @@ fn session_table(sessions: Vec<Session>) -> String {
     for session in sessions {
         table.row([
             session.id,
-            session.user,
+            session.account.unwrap_or(session.user),
             session.client,
             session.relayed.join(","),
             session.lifetime_left_s.to_string(),

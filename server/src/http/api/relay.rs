@@ -49,6 +49,8 @@ pub(crate) struct SessionView {
     cluster: Option<String>,
     /// The user who owns the allocation.
     user: String,
+    /// For a node with an owner, the name that usage and quotas use: `CLUSTER/OWNER`.
+    account: Option<String>,
     /// The client's address.
     #[schema(example = "20.0.0.7:40001")]
     client: String,
@@ -100,12 +102,13 @@ impl From<[u64; 2]> for TrafficView {
     }
 }
 
-impl From<Listed> for SessionView {
-    fn from(Listed { id, relay, session }: Listed) -> Self {
+impl SessionView {
+    fn new(app: &App, Listed { id, relay, session }: Listed) -> Self {
         Self {
             id: id.to_string(),
             relay: relay.id,
             cluster: relay.cluster.as_ref().map(ToString::to_string),
+            account: app.service.node_accounts().account_of(&session.user).as_deref().map(str::to_owned),
             user: session.user,
             client: session.client.to_string(),
             transport: match session.transport {
@@ -161,7 +164,8 @@ pub(crate) async fn list(
     relay(&app)?;
     let (Page { items, next }, missing) = app.service.fleet().sessions(after, limit).await;
     let missing = missing.into_iter().chain(unlinked_seeds(&app)).map(MissingRelayView::from).collect();
-    Ok(Json(SessionPage { items: items.into_iter().map(SessionView::from).collect(), next, missing }))
+    let items = items.into_iter().map(|listed| SessionView::new(&app, listed)).collect();
+    Ok(Json(SessionPage { items, next, missing }))
 }
 
 /// Delete a relay allocation
