@@ -1,15 +1,21 @@
 //! Evaluates a pass (JWT) like a join or a request for relay credentials, without admitting anyone.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use meetpoint_broker::{AdmitRequest, ConnId};
 use meetpoint_proto::wire::Profile;
-use meetpoint_proto::{NodeId, NodeName, PresenceId};
+use meetpoint_proto::{Code, NodeId, NodeName, PresenceId};
 
 use super::claims::bad;
 use super::derived_name;
 use crate::service::{Cluster, Service, ServiceError, joins};
+use crate::store::StoreError;
+use crate::store::attestations::Attestation;
 use crate::util::clock::UnixMs;
+
+/// Limits the report for a pass with a room pattern, which can match many closed rooms.
+const MAX_REPORTED_BANS: usize = 64;
 
 /// What was read from a pass before it was accepted or rejected.
 #[derive(Debug, Default)]
@@ -69,11 +75,38 @@ impl Service {
         report.rooms =
             grant.attestation.pass.as_ref().map(|pass| pass.terms.rooms.clone()).unwrap_or_default();
         report.warnings.clone_from(&grant.warnings);
+        report.warnings.extend(self.ban_warnings(now, cluster, node, grant.attestation.clone()).await?);
 
         let applicant = self.pass_applicant(now, join_request(cluster, node)?, grant).await?;
         report.name = Some(applicant.request.name.clone());
         joins::dry_run(&self.store, cluster.id, &applicant).await?;
         Ok(())
+    }
+
+    /// Returns a warning for each room that the pass cannot enter after a removal or a closure.
+    async fn ban_warnings(
+        &self,
+        now: UnixMs,
+        cluster: &Cluster,
+        node: NodeId,
+        attestation: Attestation,
+    ) -> Result<Vec<String>, StoreError> {
+        let Attestation { attributes, pass: Some(pass) } = attestation else { return Ok(Vec::new()) };
+        let cluster = cluster.name.clone();
+
+        let warnings = self.broker.query(move |broker| {
+            let owner = attributes.owner.as_deref();
+            let bans = broker.bans_against(now.unsigned() / 1000, &cluster, node, owner, &pass.terms);
+            let mut by_room = BTreeMap::new();
+            for (room, refusal) in bans.take(MAX_REPORTED_BANS) {
+                // A removal also bans the owner, which is the less specific explanation.
+                if refusal.code != Code::AccessDenied || !by_room.contains_key(room) {
+                    by_room.insert(room, format!("cannot enter room {room:?}: {}", refusal.hint));
+                }
+            }
+            by_room.into_values().collect()
+        });
+        warnings.await.map_err(|_| StoreError::Closed)
     }
 }
 

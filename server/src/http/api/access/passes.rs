@@ -45,11 +45,12 @@ pub(crate) struct PassCheck {
     owner: Option<String>,
     /// The tags that the node would have.
     tags: Vec<String>,
-    /// The rooms that the pass lists. Access rules and removals from rooms are not considered.
+    /// The rooms that the pass lists. Access rules are not considered.
     rooms: Vec<String>,
     /// When the pass expires, in milliseconds since the Unix epoch.
     expires_unix_ms: Option<u64>,
-    /// The claims that are missing or ignored, but do not cause a rejection.
+    /// Problems that do not cause a rejection: missing or ignored claims, and rooms that the pass
+    /// cannot enter after a removal.
     warnings: Vec<String>,
     /// The decoded header. Do not trust it unless the pass is accepted.
     #[schema(value_type = Option<Object>)]
