@@ -30,6 +30,7 @@ mod machines;
 mod new_secret;
 mod node;
 mod nodes;
+mod owner_hints;
 pub(crate) mod passes;
 pub(crate) mod problem;
 mod relay;

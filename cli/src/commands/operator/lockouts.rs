@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::client::{Access, Client};
-use super::{PAGE_SIZE, cluster_path, show, show_answer};
+use super::{PAGE_SIZE, cluster_path, owner_hints, show, show_answer};
 use crate::args::{LockoutsArgs, LockoutsCommand};
 use crate::exit::Failure;
 use crate::output::table::Table;
@@ -25,7 +25,10 @@ pub(crate) async fn run(args: LockoutsArgs) -> Result<(), Failure> {
     match args.command {
         LockoutsCommand::Lock { user } => {
             let path = format!("{path}/{}", segment(&user));
-            Client::new(server, Access::Change)?.call(Method::PUT, &path, None).await?;
+            let client = Client::new(server, Access::Change)?;
+            // This comes first, because the lockout can remove the owner's nodes.
+            owner_hints::check_owner(&client, args.at.cluster.as_str(), &user).await;
+            client.call(Method::PUT, &path, None).await?;
             show(server, &json!({ "owner": user, "locked": true }), || format!("locked out user {user}"))
         }
         LockoutsCommand::Unlock { user } => {

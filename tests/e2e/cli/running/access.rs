@@ -28,13 +28,24 @@ impl Operator {
         std::fs::write(self.dir.path().join(file), text).expect("a file");
     }
 
-    /// Checks a command's exit code and a part of its output. Returns the output, with single spaces.
-    #[track_caller]
-    fn run(&self, line: &str, code: i32, part: &str) -> String {
+    fn output(&self, line: &str) -> std::process::Output {
         let mut command = meetpoint();
         command.args(line.split(' ')).current_dir(self.dir.path());
         command.env("MEETPOINT_SERVER", format!("http://{}", self.server.http));
-        let output = command.env("MEETPOINT_ADMIN_TOKEN_FILE", "data/admin-token").output().expect("it runs");
+        command.env("MEETPOINT_ADMIN_TOKEN_FILE", "data/admin-token").output().expect("it runs")
+    }
+
+    /// Returns the standard error of a command that must succeed.
+    fn warnings(&self, line: &str) -> String {
+        let output = self.output(line);
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    }
+
+    /// Checks a command's exit code and a part of its output. Returns the output, with single spaces.
+    #[track_caller]
+    fn run(&self, line: &str, code: i32, part: &str) -> String {
+        let output = self.output(line);
         let text = String::from_utf8_lossy(if code == 0 { &output.stdout } else { &output.stderr });
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(output.status.code() == Some(code) && text.contains(part), "{line}: {output:?}");
@@ -207,8 +218,46 @@ fn a_pass_is_checked_with_the_settings_of_its_issuer() {
     admin.run("passes check pass", 0, "owner app:ann tags game-7");
     admin.run(&format!("passes check pass --node {}", NodeId::from_bytes([2; 32])), 1, "`node`");
 
+    admin.run("rooms close other", 0, "other");
+    assert!(!admin.run("passes check pass", 0, "accepted").contains("cannot enter"));
+    admin.run("rooms close game-7", 0, "game-7");
+    admin.run("passes check pass", 0, r#"cannot enter room "game-7": the room was closed"#);
+
     admin.run("users lock app:ann", 0, "locked out");
     admin.run("passes check pass", 1, "locked out");
+}
+
+#[test]
+fn an_issuer_that_is_added_again_keeps_its_prefix_and_claims() {
+    let admin = Operator::new();
+    admin.write("key", KEY);
+    admin.run("issuers add app --key key --owner-prefix g: --tags-claim - --audience web", 0, "added");
+    admin.run("issuers add app --key key --audience web", 0, "kept --owner-prefix g: --tags-claim -");
+    admin.run("issuers list", 0, "g: tags=-");
+
+    let warnings = admin.warnings("issuers add app --key key --owner-prefix -");
+    assert!(warnings.contains("lockouts") && warnings.contains("`audience` was omitted"), "{warnings}");
+    admin.run("issuers list", 0, "EdDSA tags=-");
+}
+
+#[test]
+fn incomplete_user_names_cause_a_warning() {
+    let admin = Operator::new();
+    assert_eq!(admin.warnings("relay quotas set ann 1G"), "");
+    admin.write("key", KEY);
+    admin.run("issuers add app --key key --owner-prefix g:", 0, "added");
+
+    for (line, likely) in [
+        ("users lock ann", "g:ann"),
+        ("users lock default/g:ann", "g:ann"),
+        ("relay quotas set ann 1G", "default/g:ann"),
+        ("relay revoke default/ann", "default/g:ann"),
+    ] {
+        assert!(admin.warnings(line).contains(&format!("did you mean {likely}?")), "{line}");
+    }
+    for line in ["users lock g:ann", "relay quotas set default/g:ann 1G", "relay quotas set * 1G"] {
+        assert_eq!(admin.warnings(line), "", "{line}");
+    }
 }
 
 #[test]

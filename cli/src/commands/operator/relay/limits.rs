@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::args::{QuotasCommand, ServerArgs};
 use crate::commands::operator::client::{Access, Client};
-use crate::commands::operator::{PAGE_SIZE, show, show_answer, size};
+use crate::commands::operator::{PAGE_SIZE, owner_hints, show, show_answer, size};
 use crate::exit::Failure;
 use crate::output::table::Table;
 
@@ -49,7 +49,9 @@ pub(super) async fn quotas(command: QuotasCommand) -> Result<(), Failure> {
         }
         QuotasCommand::Set { server, user, bytes } => {
             let path = format!("{QUOTAS}/{}", segment(&user));
-            Client::new(&server, Access::Change)?.put(&path, &json!({ "bytes_per_day": bytes })).await?;
+            let client = Client::new(&server, Access::Change)?;
+            client.put(&path, &json!({ "bytes_per_day": bytes })).await?;
+            owner_hints::check_relay_user(&client, &user).await;
             show(&server, &json!({ "user": user, "bytes_per_day": bytes }), || {
                 format!("set the quota for {user} to {} per day", size(bytes))
             })
@@ -65,7 +67,9 @@ pub(super) async fn quotas(command: QuotasCommand) -> Result<(), Failure> {
 
 pub(super) async fn revoke(server: &ServerArgs, user: &str) -> Result<(), Failure> {
     let path = format!("/v1/relay/revocations/{}", segment(user));
-    Client::new(server, Access::Change)?.call(Method::PUT, &path, None).await?;
+    let client = Client::new(server, Access::Change)?;
+    client.call(Method::PUT, &path, None).await?;
+    owner_hints::check_relay_user(&client, user).await;
     show(server, &json!({ "user": user, "revoked": true }), || format!("revoked credentials for {user}"))
 }
 
