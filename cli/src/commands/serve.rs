@@ -1,6 +1,9 @@
 //! Implements `meetpoint serve`, which starts a standalone or replicated server.
 
-use meetpoint_server::{ConfigSource, ServeConfig, Server};
+use std::time::Duration;
+
+use meetpoint_proto::id::Fingerprint;
+use meetpoint_server::{ConfigSource, Controls, ServeConfig, Server};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::lifecycle::{self, Started};
@@ -12,6 +15,9 @@ use printed::TokenFiles;
 
 mod announce;
 mod printed;
+
+/// How often to check whether the server's key has changed.
+const FINGERPRINT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Serves until the server is stopped or drained.
 pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat) -> Result<(), Failure> {
@@ -45,8 +51,15 @@ async fn start(config: ServeConfig, log: LogFormat) -> Result<Started, Failure> 
             let server =
                 meetpoint_server::RaftServer::start(config, settings).await.map_err(Failure::not_started)?;
             let restart = server.restart_requested();
-            let started =
-                Started::new(server.listening(), server.controls().clone(), |stop| server.run(stop));
+            let printing = printed::print_fingerprints(server.joined(), server.controls().clone());
+
+            let started = Started::new(server.listening(), server.controls().clone(), |stop| {
+                let running = server.run(stop);
+                async move {
+                    let _printing = AbortOnDropHandle::new(tokio::spawn(printing));
+                    running.await
+                }
+            });
             Ok(Started { restart, ..started })
         }
         _ => {
@@ -66,5 +79,12 @@ async fn start(config: ServeConfig, log: LogFormat) -> Result<Started, Failure> 
                 });
             Ok(Started { notes, ..started })
         }
+    }
+}
+
+/// Waits until the server's fingerprint differs from `known`.
+async fn rekeyed(controls: &Controls, known: Fingerprint) {
+    while controls.fingerprint() == known {
+        tokio::time::sleep(FINGERPRINT_CHECK_INTERVAL).await;
     }
 }

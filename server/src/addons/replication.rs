@@ -106,6 +106,7 @@ pub struct RaftServer {
     front: Arc<Front>,
     held: HeldConnections,
     stores: Stores,
+    joined: CancellationToken,
     tasks: Tasks,
     /// Aborts the tasks if this server is dropped without a shutdown.
     _abort_tasks: DropGuard,
@@ -191,6 +192,7 @@ impl RaftServer {
             front,
             held,
             stores,
+            joined: CancellationToken::new(),
             tasks,
             _abort_tasks: abort_tasks,
         })
@@ -228,6 +230,13 @@ impl RaftServer {
     #[must_use]
     pub fn restart_requested(&self) -> CancellationToken {
         self.consensus.restart_requested()
+    }
+
+    /// Returns a token that is cancelled once this server has joined the others. Until then, a new
+    /// server uses a temporary certificate.
+    #[must_use]
+    pub fn joined(&self) -> CancellationToken {
+        self.joined.child_token()
     }
 
     /// Serves until `shutdown`, or until drained.
@@ -318,6 +327,8 @@ impl RaftServer {
     async fn follow(&self) -> bool {
         // A server that has just joined has got the certificate of the others.
         self.relay.renew_certificate();
+        self.joined.cancel();
+
         let listener = listen(&self.leader_context.http).await;
         let handoff = self.leader_context.raft_group.handoff.clone();
         let (consensus, tasks, turn) =

@@ -8,6 +8,7 @@ mod ca;
 mod deployment;
 mod drain;
 mod failed_logins;
+mod fingerprint;
 mod kill;
 mod lifecycle;
 mod listeners;

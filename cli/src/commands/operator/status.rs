@@ -18,6 +18,8 @@ pub(super) struct Status {
     stun: StunPorts,
     pub(super) clusters: Vec<Cluster>,
     seed_key: String,
+    /// Older servers do not report this.
+    fingerprint: Option<String>,
     warnings: Vec<Warning>,
 }
 
@@ -64,6 +66,9 @@ fn status_text(status: Status) -> String {
     list.add("Listeners", [format!("STUN on {}", stun.join(", "))]);
     let label = if status.clusters.len() == 1 { "Cluster" } else { "Clusters" };
     list.add(label, status.clusters.iter().map(cluster_text));
+    if let Some(fingerprint) = status.fingerprint {
+        list.add("Fingerprint", [fingerprint]);
+    }
     list.add("Seed key", [status.seed_key]);
     list.add("Warnings", warnings);
     list.to_string()

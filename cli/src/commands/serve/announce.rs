@@ -1,7 +1,6 @@
 //! Announces the server on the LAN when `--announce` is set.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use meetpoint::sources::{Announcement, Announcer};
 use meetpoint_server::Controls;
@@ -12,8 +11,6 @@ use crate::log::target;
 
 /// The services in the announcement.
 const CAPABILITIES: [&str; 3] = ["rendezvous", "stun", "turn"];
-/// How often the announced fingerprint is compared with the one in use.
-const FINGERPRINT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Announces the server in background tasks, until the returned set is dropped. Errors are only logged: the server
 /// works without announcements.
@@ -44,11 +41,6 @@ async fn announce(args: AnnounceArgs, by: AnnounceBy, http: SocketAddr, controls
                 AnnounceBy::Multicast => announcer.multicast().await,
             }
         };
-        let rekeyed = async {
-            while controls.fingerprint() == fingerprint {
-                tokio::time::sleep(FINGERPRINT_CHECK_INTERVAL).await;
-            }
-        };
         tokio::select! {
             Err(error) = announcing => {
                 let by = match by {
@@ -58,7 +50,7 @@ async fn announce(args: AnnounceArgs, by: AnnounceBy, http: SocketAddr, controls
                 tracing::warn!(target: target::SERVE_ANNOUNCE, by, %error, "failed to announce server on the LAN");
                 return;
             }
-            () = rekeyed => {}
+            () = super::rekeyed(&controls, fingerprint) => {}
         }
     }
 }

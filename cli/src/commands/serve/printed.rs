@@ -64,6 +64,22 @@ pub(super) fn notes(info: &Info, log: LogFormat) -> Vec<String> {
     lines
 }
 
+/// Prints the fingerprint of a replicated server once it has joined, and again if it changes.
+#[cfg(feature = "replication")]
+pub(super) async fn print_fingerprints(
+    joined: tokio_util::sync::CancellationToken,
+    controls: meetpoint_server::Controls,
+) {
+    joined.cancelled().await;
+
+    loop {
+        let fingerprint = controls.fingerprint();
+        // The server keeps running if its output has no reader.
+        let _ = output::print(format_args!("fingerprint {fingerprint}"));
+        super::rekeyed(&controls, fingerprint).await;
+    }
+}
+
 /// The block that ends the startup output. `None` unless stdout is a terminal and the log is text.
 pub(super) fn summary(info: &Info, files: &TokenFiles, log: LogFormat) -> Option<String> {
     if !std::io::stdout().is_terminal() || !matches!(log, LogFormat::Text) {

@@ -81,8 +81,8 @@ pub enum OpenError {
     },
     /// The connection would have used plain HTTP to another machine, which was not allowed.
     #[error(
-        "refusing plain HTTP to {remote} because it is a remote host; use an https:// URL, use a \
-         join token that includes the server's fingerprint, or explicitly allow plain HTTP"
+        "refusing plain HTTP to {remote} because it is a remote host; use an https:// URL, specify \
+         the server's fingerprint (with --fingerprint or a join token), or explicitly allow plain HTTP"
     )]
     PlainRefused {
         /// The server address that is not on this machine.
@@ -163,8 +163,10 @@ pub enum OpenError {
     /// The server's certificate is not trusted by the system's root certificates, and no
     /// fingerprint was pinned.
     #[error(
-        "the certificate of {server} is not trusted: {}; use a join token that includes the server's \
-         fingerprint, or install a valid certificate for that name on the server", certificate_fault(.source)
+        "the certificate of {server} is not trusted: {}; specify the fingerprint that `meetpoint \
+         status` shows on the server (--fingerprint, or `fingerprint` in the SDK), use a join token \
+         that includes it, or install a valid certificate for that name on the server",
+        certificate_fault(.source)
     )]
     Untrusted {
         /// The URL of the server.
@@ -278,7 +280,8 @@ impl OpenError {
 fn mismatch_hint(pins: &Pins) -> String {
     const HINT: &str = "the token may be for a different server, the server's key may have \
                         changed, or the connection may have been intercepted; get a new token from \
-                        the operator";
+                        the operator. If you specified a fingerprint, compare it with the one that \
+                        `meetpoint status` shows on the server";
     pins.refused_issuer
         .as_ref()
         .map_or_else(|| HINT.to_owned(), |issuer| format!("{issuer}. Otherwise, {HINT}"))

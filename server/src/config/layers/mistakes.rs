@@ -6,6 +6,8 @@
 use clap::error::{ContextKind, ContextValue};
 
 pub(super) const COMMENT: &str = "the value includes a trailing comment; move the comment to its own line";
+const CERTIFICATE_HASH: &str = "this is the certificate hash that browsers show; to get the server's \
+                                fingerprint, run `meetpoint status` on the server";
 
 /// Whether a comment follows the value. systemd and `docker run --env-file` pass it on.
 pub(super) fn has_comment(text: &str) -> bool {
@@ -17,6 +19,9 @@ pub(super) fn of(error: &clap::Error) -> Option<String> {
     let Some(ContextValue::String(text)) = error.get(ContextKind::InvalidValue) else { return None };
     if has_comment(text) {
         return Some(COMMENT.to_owned());
+    }
+    if text.split(':').map(str::len).eq([2; 32]) {
+        return Some(CERTIFICATE_HASH.to_owned());
     }
     let port = text.rsplit_once(':').and_then(|(_, port)| port.parse::<u64>().ok());
     if let Some(port) = port.filter(|port| *port > u64::from(u16::MAX)) {

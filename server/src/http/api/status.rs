@@ -35,6 +35,8 @@ pub(crate) struct Status {
     warnings: Vec<StatusWarning>,
     /// The public key that this server uses to prove its identity as a seed (see `/v1/seed-proof`).
     seed_key: String,
+    /// The fingerprint of the server's TLS key, in the format that `--fingerprint` accepts.
+    fingerprint: String,
     /// The ports on which the server listens for STUN requests.
     stun: StunPorts,
     /// The time since the server started, in milliseconds.
@@ -125,6 +127,7 @@ pub(crate) async fn status(State(app): State<App>, process: ProcessSummary) -> R
         effective: effective.as_str(),
         warnings,
         seed_key: app.keys.seed_identity.public_key().to_string(),
+        fingerprint: app.keys.identity.fingerprint().to_string(),
         stun: process.stun,
         uptime_ms: process.uptime_ms,
         now_unix_ms: UnixMs::now().0,

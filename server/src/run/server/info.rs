@@ -92,8 +92,9 @@ impl Info {
         for warning in &self.warnings {
             warn!(code = warning.code(), "{warning}");
         }
-        let (http, effective, certificate_sha256) = (self.http, self.effective, &self.certificate_sha256);
-        info!(%http, %effective, dashboard = format!("{}/", self.url), certificate_sha256, "serving");
+
+        let Self { http, effective, fingerprint, certificate_sha256, .. } = self;
+        info!(%http, %effective, dashboard = format!("{}/", self.url), %fingerprint, certificate_sha256, "serving");
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct Server {
     pub(crate) raft: Option<SocketAddr>,
     pub(crate) stun: SocketAddr,
     pub(crate) stun_tls: SocketAddr,
-    /// Empty for a replicated server, which does not print it.
+    /// Empty for a replicated server, which prints it only after joining.
     pub(crate) fingerprint: String,
     pub(crate) data: PathBuf,
 }
