@@ -8,6 +8,8 @@ import { focusKey, h, sentence, set } from './dom.js';
 const NOTICE_MS = 8000;
 /** How long a button says that it has copied. */
 const COPIED_MS = 2000;
+/** The fields in which leading and trailing spaces are significant. */
+const FREE_TEXT = new Set(['owner', 'prefix', 'reason', 'tags', 'user']);
 
 /** A button that opens a dialog, or nothing for a viewer. `about` names its object for screen readers; `key` tells equal names apart. */
 export function action(store, words, open, { about, key, main } = {}) {
@@ -37,7 +39,7 @@ export function confirm(store, { title, fields = [], effects, command, verb, dan
   const forecast = preview && h('ul', { id: 'forecast', 'aria-live': 'polite' });
   const dryRun = preview && h('button', { type: 'button', onclick: showForecast }, 'Dry run');
   const form = h('form', { class: 'body', oninput: describe, onsubmit: send }, fields, list, forecast, line, wrong, h('div', { class: 'buttons' }, cancel, dryRun, submit));
-  const values = () => Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, value.trim()]));
+  const values = () => Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, FREE_TEXT.has(name) ? value : value.trim()]));
   function describe() {
     set(wrong);
     if (forecast) set(forecast);

@@ -11,9 +11,9 @@ const MAX_NAMES = 12;
 
 export const nodeLink = (store, id, name = store.name(id)) => h('a', { href: `#/nodes/${id}` }, name);
 export const roomLink = (name) => h('a', { href: `#/rooms/${encodeURIComponent(name)}` }, name);
-/** Formats and parses a list of tags as `--tag` takes it, where `\,` is a comma within a tag. */
+/** Formats and parses a list of tags, where `\,` is a comma within a tag. Only one space after a comma is ignored. */
 export const tagsText = (tags = [], separator = ', ') => tags.map((tag) => tag.replaceAll(',', '\\,')).join(separator);
-export const parseTags = (text) => text.split(/(?<!\\),/).map((tag) => tag.trim().replaceAll('\\,', ',')).filter(Boolean);
+export const parseTags = (text) => text.split(/(?<!\\), ?/).map((tag) => tag.replaceAll('\\,', ',')).filter(Boolean);
 export const pairLink = (a, b, ...words) => h('a', { href: `#/paths/${a}/${b}` }, ...words);
 /** Both names of a pair. Each is isolated, so that characters of the one do not change the other. */
 export const both = (store, { a, b }) => [h('bdi', {}, store.name(a)), ' – ', h('bdi', {}, store.name(b))];

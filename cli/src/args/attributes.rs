@@ -13,6 +13,7 @@ pub(crate) struct AttributeArgs {
     /// Tag to assign to the node, for use in access rules.
     ///
     /// Can be repeated, or be a comma-separated list. Write `\,` for a comma within a tag.
+    /// Spaces around the entries of a list are ignored, but a single tag is used exactly.
     #[arg(long = "tag", value_name = "TAG", value_parser = TagList::parse)]
     tags: Vec<TagList>,
 }
@@ -25,7 +26,9 @@ impl TagList {
     fn parse(text: &str) -> Result<Self, InvalidName> {
         // An argument cannot contain NUL, so it can stand in for the escaped commas.
         let text = text.replace(r"\,", "\0");
-        let tags: Vec<String> = text.split(',').map(|tag| tag.trim().replace('\0', ",")).collect();
+        let entries =
+            if text.contains(',') { text.split(',').map(str::trim).collect() } else { vec![&*text] };
+        let tags: Vec<String> = entries.iter().map(|tag| tag.replace('\0', ",")).collect();
 
         tags.iter().try_for_each(|tag| check_tag(tag))?;
         Ok(Self(tags))

@@ -53,7 +53,7 @@ function setAttributes(store, node) {
     title: `Edit owner and tags for ${isolated(node.name)}`,
     fields: [field('owner', 'Owner', { maxlength: 255, value: node.owner }), field('tags', 'Tags', { value: tagsText(node.tags), help: 'Separate multiple tags with commas.' })],
     effects: () => ['The change takes effect immediately. Connections that the access rules no longer allow will be closed.'],
-    command: ({ owner, tags }) => ['nodes', 'set', node.name, '--clear', flag('owner', owner), flag('tag', tagsText(parseTags(tags), ','))],
+    command: ({ owner, tags }) => ['nodes', 'set', node.name, '--clear', flag('owner', owner), parseTags(tags).flatMap((tag) => flag('tag', tagsText([tag])))],
     verb: 'Save',
     async run({ owner, tags }) {
       await change('PUT', `${store.base()}/nodes/${seg(node.id)}/attributes`, { owner: owner || undefined, tags: parseTags(tags) });

@@ -7,13 +7,15 @@
 //!
 //! Compose files and shells often produce stray whitespace and empty strings, so values are trimmed
 //! and empty values are treated as unset. Surrounding quotes are also stripped from environment
-//! variables, because `docker run --env-file` passes them through literally.
+//! variables, because `docker run --env-file` passes them through literally. Arguments that take
+//! [free text](free_text) are neither trimmed nor unquoted.
 //!
 //! Only the configuration file can change while the server is running. An [`Invocation`] captures
 //! the flags and environment once, and [`Invocation::read`] rereads the file on every call.
 
 mod argv;
 mod error;
+mod free_text;
 mod mistakes;
 mod paths;
 mod unknown;
@@ -120,7 +122,11 @@ impl Invocation {
     ) -> Self {
         let mut names = vec![OsStr::new(FORMER_SECRET_FILE)];
         variables_of(&command, &mut names);
-        let set = names.into_iter().filter_map(|name| Some((name.to_owned(), unquoted(variable(name)?))));
+        let set = names.into_iter().filter_map(|name| {
+            let value = variable(name)?;
+            let clean = if free_text::is_variable(&command, name) { free_text::clean } else { unquoted };
+            Some((name.to_owned(), clean(value)))
+        });
         let is_setting = |value: &OsString| !value.is_empty() && !value.to_str().is_some_and(is_service_link);
         let variables = set.filter(|(_, value)| is_setting(value)).collect();
         let argv = argv::normalize(&command, argv);

@@ -1,5 +1,5 @@
 //! Normalizes a command line before parsing by trimming whitespace around values and removing flags
-//! with empty values.
+//! with empty values. Spaces are preserved in [free text](super::free_text).
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -7,12 +7,21 @@ use std::ffi::OsString;
 use clap::{Arg, ArgAction, Command};
 use meetpoint_proto::text::trim;
 
+use super::free_text::{self, Scanner};
+
 /// The cleaned command line. Arguments after `--` belong to another program and stay as they are.
 pub(super) fn normalize(command: &Command, argv: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut is_ours = true;
-    let trimmed = argv.into_iter().map(|word| {
+    let mut scanner = Scanner::new(command);
+    let trimmed = argv.into_iter().enumerate().map(|(at, word)| {
         is_ours &= word != "--";
-        if is_ours { trimmed(word) } else { word }
+        if !is_ours {
+            word
+        } else if at > 0 && scanner.advance(&word.to_string_lossy()).is_some_and(free_text::is_taken_by) {
+            free_text::clean(word)
+        } else {
+            trimmed(word)
+        }
     });
     without_empty(command, trimmed.collect())
 }

@@ -74,7 +74,8 @@ variable.
 * Empty values are treated as unset. The values that Kubernetes injects for a service named
   `meetpoint`, such as `tcp://10.0.0.1:8080`, are also ignored.
 * Whitespace and quotes around the value of an environment variable are stripped, because
-  `docker run --env-file` does not remove them.
+  `docker run --env-file` does not remove them. The exception is `MEETPOINT_ROOM`, which is used
+  exactly as given.
 * An unknown `MEETPOINT_*` variable causes a warning that suggests the closest valid name.
 * A leading `~` in a path expands to your home directory.
 * A path from the environment or the configuration file is rejected if it does not exist and appears

@@ -22,8 +22,8 @@ fn an_admin_decides_who_may_reach_whom() {
     admin.click("laptop");
     admin.click("Edit owner and tags");
     admin.fill("owner", "ann");
-    admin.fill("tags", "eu");
-    admin.confirm("takes effect immediately", "nodes set laptop --clear --owner ann --tag eu", "Save");
+    admin.fill("tags", "eu ");
+    admin.confirm("takes effect immediately", "nodes set laptop --clear --owner ann --tag 'eu '", "Save");
     admin.sees("section[aria-label=Details]", "Owner ann Tags eu");
     assert_eq!(admin.new_entries().len(), 1);
     edit_rules(&mut admin);
@@ -76,9 +76,18 @@ fn change_issuers_and_users(admin: &mut Operator<'_>) {
     admin.fill("keys", &KEY.replace("PUBLIC", "PRIVATE"));
     admin.page.until("!document.querySelector('dialog form').checkValidity()");
     admin.fill("keys", KEY);
+    admin.fill("prefix", "app:");
     admin.click("Add");
     admin.is_told("Issuer app added.", &["issuer.put default/app"]);
     admin.sees("section[aria-label=Issuers]", "meetpoint:default EdDSA");
+
+    admin.click("Add issuer");
+    admin.fill("name", "app");
+    admin.fill("keys", KEY);
+    admin.click("Add");
+    admin.is_told("Issuer app updated.", &["issuer.put default/app"]);
+    assert_eq!(admin.get(&format!("{CLUSTER}/issuers"))["items"][0]["owner_prefix"], "app:");
+
     admin.click("Lock out user");
     admin.fill("user", "ann");
     admin.confirm("currently online: laptop", "users lock ann", "Lock out");
