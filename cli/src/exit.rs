@@ -75,7 +75,8 @@ impl Failure {
             _ => &refusal.hint,
         };
         let reason = reason.replace(is_unprintable, " ");
-        Self::rejected(format!("rejected: {} ({reason})", refusal.code))
+        let failure = Self::rejected(format!("rejected: {} ({reason})", refusal.code));
+        if refusal.code == Code::PassExpired { failure.temporary() } else { failure }
     }
 
     /// Exit code 4: no server answered.

@@ -67,7 +67,8 @@ pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
         let outcome = stay(&args, &table, &publisher, &mut stop).await;
         Flags { published: args.published, options: args.published_with } = publisher.flags();
         let failure = match outcome {
-            Err(failure) if args.keep_trying && failure.is_rejection() => failure,
+            // After a temporary failure, the service manager restarts the process much sooner.
+            Err(failure) if args.keep_trying && failure.is_rejection() && !failure.is_temporary() => failure,
             outcome => return outcome,
         };
         let wait = next_wait(last_wait, begun.elapsed());

@@ -20,6 +20,8 @@ use crate::env::Env;
 const MIN_DELAY: Duration = Duration::from_millis(500);
 /// A pass without an answer is sent again after this time.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest delay between two fetches while the source keeps returning the same expired pass.
+const MAX_STALE_DELAY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct Passes {
@@ -28,6 +30,10 @@ pub(super) struct Passes {
     offered: Option<Pass>,
     /// The end of the pass in [`Env`], if a server has accepted it.
     accepted_until: Option<Instant>,
+    /// The pass that a server has most recently rejected as expired.
+    pub(super) expired: Option<Pass>,
+    /// Whether the latest fetch returned that pass again.
+    is_stale: bool,
     due: Option<Instant>,
     backoff: Backoff,
 }
@@ -38,6 +44,8 @@ impl Passes {
             is_fetching: false,
             offered: None,
             accepted_until: None,
+            expired: None,
+            is_stale: false,
             due: None,
             backoff: Backoff::new(backoff),
         }
@@ -107,10 +115,23 @@ impl Control {
             self.passes.offer(env, now, pass);
             return Step::None;
         }
+
+        let was_stale = self.passes.is_stale;
+        self.passes.is_stale = self.passes.expired.as_ref() == Some(&pass);
+        if self.passes.is_stale {
+            self.passes.due = Some(now + self.passes.backoff.next_delay(&mut env.rng).min(MAX_STALE_DELAY));
+            return Step::None;
+        }
+
         env.pass = Some(pass);
-        // Only the first replacement skips the backoff: a backend may give expired passes for ever.
+        // Only the first replacement resets the backoff: a backend may give expired passes for ever.
         if self.passes.accepted_until.take().is_some() {
             self.retry_now(now);
+        } else if was_stale
+            && self.servers.is_any_free(now)
+            && let State::Waiting { until, .. } = &mut self.state
+        {
+            *until = now;
         }
         if matches!(self.state, State::Handshake { .. }) {
             // The server's verdict would concern the former pass.
@@ -130,6 +151,8 @@ impl Control {
         let rest = Duration::from_secs(rest_s.min(MAX_CERTIFICATE_LIFETIME_S));
         self.passes.accepted_until = Some(now + rest);
         self.passes.due = Some(now + renewal_delay(env, rest).max(MIN_DELAY));
+        self.passes.expired = None;
+        self.passes.is_stale = false;
         self.passes.backoff.reset();
     }
 

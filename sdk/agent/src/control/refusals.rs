@@ -71,6 +71,9 @@ impl Control {
             return self.handle_refusal(env, now, passes::unsupported());
         }
         if env.pass.is_some() && self.needs_other_pass(&refusal) {
+            if refusal.code == Code::PassExpired {
+                self.passes.expired.clone_from(&env.pass);
+            }
             self.withdraw_pass();
             self.fetch_pass(env);
             return self.handle_disconnect(env, now, Some(refusal));

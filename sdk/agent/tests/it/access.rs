@@ -6,7 +6,8 @@ use std::time::Duration;
 use meetpoint_agent::{Ended, Input, Output, RoomNews};
 use meetpoint_proto::access::{Allowed, Attributes, Permit};
 use meetpoint_proto::wire::{
-    ClientMessage, Introduction, Pass, Refusal, Renewal, RoomMember, RoomUpdate, ServerMessage,
+    ClientMessage, Introduction, Pass, Refusal, Renewal, RoomMember, RoomReceipt, RoomStay, RoomUpdate,
+    ServerMessage,
 };
 use meetpoint_proto::{Certificate, Code, NodeId};
 
@@ -49,11 +50,15 @@ fn lose_server(rig: &mut Rig) {
 /// Enters a room, and returns the message that this causes.
 fn enter(rig: &mut Rig) -> ClientMessage {
     rig.input(Input::EnterRoom { room: "game".to_owned(), metadata: BTreeMap::new() });
-    ClientMessage::EnterRoom { room: "game".to_owned(), metadata: BTreeMap::new() }
+    ClientMessage::EnterRoom { room: "game".to_owned(), metadata: BTreeMap::new(), stay: None }
+}
+
+fn reentry(stay: RoomStay) -> ClientMessage {
+    ClientMessage::EnterRoom { room: "game".to_owned(), metadata: BTreeMap::new(), stay: Some(stay) }
 }
 
 fn update(rig: &mut Rig, update: RoomUpdate) {
-    rig.tell(ServerMessage::Room { room: "game".to_owned(), update });
+    rig.tell(ServerMessage::Room { room: "game".to_owned(), update, receipt: None });
 }
 
 fn news(rig: &mut Rig) -> Vec<RoomNews> {
@@ -104,6 +109,27 @@ fn only_a_fresh_bad_pass_ends_the_node() {
 }
 
 #[test]
+fn the_replacement_for_an_expired_pass_is_used_without_waiting_for_the_backoff() {
+    let mut rig = with_pass();
+    rig.join();
+    rig.tell(ServerMessage::Closing(Refusal::new(Code::PassExpired)));
+
+    for (expired, next) in [("first", "second"), ("second", "third")] {
+        assert_eq!(fetches(&mut rig), 1);
+        rig.input(Input::Pass(Some(pass(expired))));
+        rig.advance(5 * SECOND);
+        assert_eq!(fetches(&mut rig), 1, "the source is polled");
+        assert_eq!(rig.open().pass, Some(pass(expired)));
+        rig.tell(ServerMessage::Rejected(Refusal::new(Code::PassExpired)));
+
+        rig.input(Input::Pass(Some(pass(next))));
+        rig.advance(MS);
+        assert_eq!(rig.open().pass, Some(pass(next)));
+        rig.tell(ServerMessage::Rejected(Refusal::new(Code::PassExpired)));
+    }
+}
+
+#[test]
 fn an_earlier_server_has_neither_passes_nor_rooms() {
     let mut rig = with_pass();
     rig.revision = 3;
@@ -137,13 +163,13 @@ fn a_denied_room_is_tried_with_one_fresh_pass() {
 fn after_a_lost_server_only_the_difference_is_reported() {
     let mut rig = Rig::new(1);
     rig.join();
-    let request = enter(&mut rig);
+    enter(&mut rig);
     update(&mut rig, RoomUpdate::Joined(vec![member(2), member(3), member(4)]));
     update(&mut rig, RoomUpdate::Entered);
     lose_server(&mut rig);
     assert_eq!(news(&mut rig).last(), Some(&RoomNews::Entered));
     rig.join_with(|_| {});
-    assert!(rig.messages().contains(&request));
+    assert!(rig.messages().contains(&reentry(RoomStay::default())));
     update(&mut rig, RoomUpdate::Joined(vec![member(2), member(5)]));
     update(&mut rig, RoomUpdate::Entered);
     rig.advance(30 * SECOND);
@@ -210,4 +236,26 @@ fn a_removed_node_fetches_a_pass_only_if_the_application_enters_again() {
         update(&mut rig, RoomUpdate::Refused(removal));
         assert_eq!(fetches(&mut rig), 1);
     }
+}
+
+#[test]
+fn a_reentry_continues_the_stay_and_waits_only_for_awaited_members() {
+    let stay = RoomStay { closed_unix_s: 7, ..RoomStay::default() };
+    let receipt = Some(Box::new(RoomReceipt { stay, awaited: Some(vec![member(3).id]), wait_ms: 5_000 }));
+    let entered = ServerMessage::Room { room: "game".to_owned(), update: RoomUpdate::Entered, receipt };
+    let mut rig = Rig::new(1);
+    rig.join();
+    enter(&mut rig);
+    update(&mut rig, RoomUpdate::Joined(vec![member(2), member(3)]));
+    rig.tell(entered.clone());
+    lose_server(&mut rig);
+    assert_eq!(news(&mut rig).last(), Some(&RoomNews::Entered));
+
+    rig.join_with(|_| {});
+    assert!(rig.messages().contains(&reentry(stay)));
+    rig.tell(entered);
+    assert_eq!(news(&mut rig), [RoomNews::Left(member(2).id)]);
+
+    rig.advance(5 * SECOND);
+    assert_eq!(news(&mut rig), [RoomNews::Left(member(3).id)]);
 }

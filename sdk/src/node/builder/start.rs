@@ -181,6 +181,9 @@ impl Builder {
                 if let Some(failure) = node.task_failure() {
                     return Err(StartError::Io(failure.to_string()));
                 }
+                if let Some(refusal) = expired_pass(&stage.borrow()) {
+                    return Err(StartError::Rejected(refusal));
+                }
                 let last = match &*stage.borrow() {
                     Stage::Starting(failures) | Stage::GivenUp(failures) if failures.is_pending() => {
                         let via =
@@ -345,6 +348,15 @@ fn bind(
     let v6 = v6.filter(|_| !sealed).map(|v6| SocketAddrV6::new(v6, port, 0, 0));
     let binds = BindAddrs { v4: SocketAddrV4::new(v4, port), v6 };
     Mux::bind(binds, &key.id(), Arc::new(PathTable::default()), Arc::clone(egress))
+}
+
+/// Returns the server's rejection if startup timed out because the pass was never replaced.
+fn expired_pass(stage: &Stage) -> Option<Refusal> {
+    let (Stage::Starting(failures) | Stage::GivenUp(failures)) = stage else { return None };
+    let refusal = failures.refusal_with(Code::PassExpired)?.clone();
+
+    let hint = "the pass (JWT) has expired; get a new one, or check the clocks on its issuer and the server";
+    Some(Refusal { hint: hint.to_owned(), ..refusal })
 }
 
 /// Builds the error to return when startup cannot succeed. A contradictory configuration is
