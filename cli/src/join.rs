@@ -10,12 +10,13 @@ pub(crate) mod own_token;
 pub(crate) mod pass;
 pub(crate) mod stored_login;
 
+use std::error::Error;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use meetpoint::{Builder, ConnectError, Event, Events, Node, RoomError, StartError};
+use meetpoint::{Builder, CloseReason, ConnectError, Event, Events, Node, RoomError, StartError};
 use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::Code;
 use meetpoint_proto::shown::printable;
@@ -136,6 +137,12 @@ pub(crate) fn no_path(node: &Node, peer: &str, error: &ConnectError) -> String {
         }
         error => format!("failed to connect to {peer}: {error}"),
     }
+}
+
+/// Describes the error of a stream. If the connection was closed, this gives the reason instead of
+/// QUIC's description of the error code.
+pub(crate) fn stream_error(error: impl Error + 'static) -> String {
+    CloseReason::of(&error).map_or_else(|| error.to_string(), |reason| reason.to_string())
 }
 
 /// The message for a peer that still can't be reached after this time.

@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::args::{Discover, NodeArgs, SeedOrUrl};
 use crate::exit::Failure;
 use crate::input::secret_file;
-use crate::join::pass;
+use crate::join::{pass, stream_error};
 use crate::log::target;
 use crate::os::signals::Stop;
 use crate::output;
@@ -367,10 +367,10 @@ async fn echo_and_ping(
 async fn echo_once(connection: &Connection, len: usize) -> Result<Duration, String> {
     let message: Vec<u8> = (0..len).map(|at| (at * 31 + len).to_le_bytes()[0]).collect();
     let started = Instant::now();
-    let (mut send, mut recv) = connection.open_bi().await.map_err(|error| error.to_string())?;
-    send.write_all(&message).await.map_err(|error| error.to_string())?;
-    send.finish().map_err(|error| error.to_string())?;
-    let back = recv.read_to_end(len).await.map_err(|error| error.to_string())?;
+    let (mut send, mut recv) = connection.open_bi().await.map_err(stream_error)?;
+    send.write_all(&message).await.map_err(stream_error)?;
+    send.finish().map_err(stream_error)?;
+    let back = recv.read_to_end(len).await.map_err(stream_error)?;
     if back != message {
         return Err(format!("echoed data does not match: sent {} bytes, received {}", len, back.len()));
     }

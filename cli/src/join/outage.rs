@@ -10,7 +10,7 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::time::{Duration, Instant};
 
-use meetpoint::{Event, Events, OpenError, Refusal, ServerUrl, open_stream};
+use meetpoint::{Code, Event, Events, OpenError, Refusal, ServerUrl, open_stream};
 use tokio::time::sleep_until;
 
 use super::stored_login::Login;
@@ -110,6 +110,8 @@ async fn cause(login: &Login, refusal: Option<&Refusal>) -> Option<Cause> {
             Err(error) => away = Some(error.to_string()),
         }
     }
+    // A timeout is not a rejection.
+    let refusal = refusal.filter(|refusal| refusal.code != Code::TooSlow);
     let refused = |refusal: &Refusal| Cause::Refuses(format!("{}: {}", refusal.code, refusal.hint));
     away.map(Cause::Away).or_else(|| refusal.map(refused))
 }

@@ -311,6 +311,10 @@ impl fmt::Display for ConnectFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Open(error) => error.fmt(f),
+            // The agent also uses this code when it stops hearing from the server.
+            Self::Refused(refusal) if refusal.code == Code::TooSlow => {
+                f.write_str("connection timed out (the network is down, or one side stopped responding)")
+            }
             Self::Refused(refusal) => write!(f, "{}: {}", refusal.code, refusal.hint),
             Self::Broke => f.write_str("connection lost"),
             Self::Withdrawn => f.write_str("no longer listed by its source"),
@@ -423,6 +427,12 @@ mod tests {
 
     fn withdrawn(host: &str) -> SeedChange {
         SeedChange::Withdrawn { address: format!("https://{host}.example:443") }
+    }
+
+    #[test]
+    fn a_silent_link_is_reported_as_a_timeout() {
+        let failure = ConnectFailure::Refused(Refusal::new(Code::TooSlow));
+        assert!(failure.to_string().starts_with("connection timed out"));
     }
 
     #[tokio::test]

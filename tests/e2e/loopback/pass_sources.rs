@@ -176,3 +176,52 @@ fn a_program_that_the_command_leaves_running_does_not_block_the_node() {
 
     started(&mut rig.shell(&node), "ann: joined");
 }
+
+#[test]
+fn spaces_around_free_text_are_significant() {
+    let rig = Rig::start(&PKCS_ED25519);
+    rig.save_pass("--name ' ann ' --room Team --room='Team ' --tag ' a '");
+    assert!(rig.run("meetpoint passes check ann.jwt").contains(r#"[" a "]"#));
+
+    let node = "meetpoint node --key ann.key --pass-file ann.jwt";
+    fails(rig.shell(node).env("MEETPOINT_ROOM", " Team"), r#"" Team""#);
+    let mut ann = started(&mut rig.shell(&format!("{node} --room Team --room 'Team '")), "ann: entered room");
+    expect(&mut ann, "ann: entered room");
+
+    rig.run("meetpoint rooms --cluster ' default ' close --reason ' bye ' --json 'Team '");
+    expect(&mut ann, r#"room "Team ": room_closed ( bye )"#);
+    assert!(rig.run("meetpoint rooms show 'Team\r'").contains("ann"));
+
+    rig.run("meetpoint users lock 'ann '");
+    assert!(rig.run("meetpoint users list --json").contains(r#""ann ""#));
+}
+
+#[test]
+fn a_pass_that_stays_expired_is_a_rejection() {
+    let rig = Rig::start(&PKCS_ED25519);
+    rig.save_pass("--ttl 1ms");
+
+    // On a slow machine, the command can time out before the server has responded.
+    let mut timeout_s = 0;
+    poll(STEP_TIMEOUT, Duration::ZERO, || {
+        timeout_s += 2;
+        let ping = format!("meetpoint ping bob -t {timeout_s}s --key ann.key --pass-file ann.jwt");
+        let output = rig.shell(&ping).output().expect("it runs");
+        let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+
+        let is_rejected = output.status.code() == Some(3) && errors.contains("rejected: pass_expired");
+        if is_rejected { Ok(()) } else { Err(errors) }
+    });
+}
+
+#[test]
+fn a_node_reports_that_a_rule_closed_its_connection() {
+    let rig = Rig::start(&PKCS_ED25519);
+    let node = |name: &str| format!("meetpoint node --pass-command '{SIGN} --owner {name} --name {name}'");
+    let _ann = started(&mut rig.shell(&format!("{} --echo", node("ann"))), "ann: joined");
+    let mut bob = started(&mut rig.shell(&format!("{} --connect ann 2>&1", node("bob"))), "echoed by ann");
+
+    rig.write("rules", r#"{"rules": [{"from": ["*"], "to": ["same-room"], "allow": ["*"]}]}"#);
+    rig.run("meetpoint rules set rules");
+    expect(&mut bob, "error=the server no longer permits this connection");
+}
