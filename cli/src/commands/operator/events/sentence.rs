@@ -166,6 +166,10 @@ fn sentence(event: &Event, names: &Names) -> String {
             let reason = reason.map(|reason| format!(" (reason: {reason})")).unwrap_or_default();
             format!("effective cluster type is {effective}{reason}")
         }
+        // Sequence numbers start over after a restart, so the range does not describe the loss.
+        Known::SystemGap { from: 0, .. } => {
+            "events may be missing because the server restarted or the leader changed".to_owned()
+        }
         Known::SystemGap { from, to, reason } => {
             format!("events {from} to {to} are missing{}", because(reason))
         }
@@ -210,6 +214,11 @@ mod tests {
                 "system:gap",
                 json!({ "from": 3, "to": 8, "reason": "expired" }),
                 "events 3 to 8 are missing: expired",
+            ),
+            (
+                "system:gap",
+                json!({ "from": 0, "to": 0, "reason": "restarted" }),
+                "events may be missing because the server restarted or the leader changed",
             ),
             (
                 "room:leave",
