@@ -117,6 +117,7 @@ pub(crate) struct Service {
     recent_decisions: Arc<parking_lot::Mutex<node_acts::RecentDecisions>>,
     events: Hub,
     fleet: Fleet,
+    earlier_nodes: rooms::EarlierNodes,
     node_accounts: node_accounts::NodeAccounts,
     /// One backup at a time: each takes as much disk space as the registry.
     backups: Arc<Semaphore>,
@@ -162,6 +163,7 @@ impl Service {
             is_leaderless,
         } = context;
         relay::establish_secrets(&store, &data, now).await?;
+        let earlier_nodes = rooms::EarlierNodes::load(&store).await?;
         let cache = Arc::new(Cache::new(stun, relay_users, foreign_kind)?);
         let events = Hub::new();
         let publisher = Publisher {
@@ -217,6 +219,7 @@ impl Service {
             recent_decisions: Arc::default(),
             events,
             fleet: Fleet::default(),
+            earlier_nodes,
             node_accounts: node_accounts::NodeAccounts::default(),
             backups: Arc::new(Semaphore::new(1)),
             registry_fault: OnceLock::new(),

@@ -21,6 +21,7 @@ impl Broker {
         let Some(cluster) = self.clusters.get_mut(&config.name) else {
             let mut cluster = Cluster::new(config);
             cluster.access.recovery_until = Some(now + GRACE);
+            cluster.access.room_returns.start(now);
             self.clusters.insert(cluster.config.name.clone(), cluster);
             return;
         };

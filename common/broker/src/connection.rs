@@ -108,7 +108,9 @@ impl Broker {
             }
             ClientMessage::Pass { pass } => self.next_pass(now, conn, pass),
             ClientMessage::WatchPermits { peers } => self.watch_permits(now, conn, peers),
-            ClientMessage::EnterRoom { room, metadata } => self.enter_room(now, conn, &room, metadata),
+            ClientMessage::EnterRoom { room, metadata, stay } => {
+                self.enter_room(now, conn, &room, metadata, stay);
+            }
             ClientMessage::LeaveRoom { room } => self.exit_room(now, conn, &room),
             ClientMessage::BlackHole { peer, drops } => self.note_black_hole(conn, peer, drops),
             ClientMessage::RateLimited { peer, limit } => self.note_rate_limit(now, conn, peer, limit),

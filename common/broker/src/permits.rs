@@ -158,7 +158,10 @@ impl Broker {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
         let Some(watch) = presence.access.watched.get(&peer) else { return };
         let awaits_peers = self.is_leaderless || cluster.access.is_recovering(now);
-        let may_wait = !is_strict && watch.sent.is_none() && awaits_peers;
+        let may_wait = !is_strict
+            && watch.sent.is_none()
+            && awaits_peers
+            && !self.are_separated(now, cluster, presence, peer);
         match self.current_permit(cluster, presence, &peer, may_wait) {
             None if self.is_leaderless => {}
             None => {

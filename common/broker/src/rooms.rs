@@ -4,6 +4,7 @@
 //! Rooms are kept only in memory, so a node re-enters its rooms at the start of each session.
 
 mod bans;
+mod stays;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -13,7 +14,8 @@ use std::time::Instant;
 use meetpoint_proto::access::check_room_name;
 use meetpoint_proto::name::MAX_NAME_LEN;
 use meetpoint_proto::wire::{
-    MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, Profile, Refusal, RoomMember, RoomUpdate, ServerMessage, encode,
+    MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, Profile, Refusal, RoomMember, RoomStay, RoomUpdate, ServerMessage,
+    encode,
 };
 use meetpoint_proto::{ClusterName, Code, NodeId};
 
@@ -64,9 +66,12 @@ impl Broker {
         conn: ConnId,
         room: &str,
         metadata: BTreeMap<String, String>,
+        stay: Option<RoomStay>,
     ) {
         let profile = Profile { metadata, ..Profile::default() };
-        if let Err(refusal) = self.check_entry(now, conn, room, &profile) {
+        let checked = self.check_entry(now, conn, room, &profile, stay);
+        self.note_entry(now, conn, stay.is_some(), checked.as_ref().err());
+        if let Err(refusal) = checked {
             // The answer to the longest request has to fit a frame too.
             let shown: String = room.chars().take(16 * MAX_NAME_LEN).collect();
             self.send_update(now, conn, frame(&shown, RoomUpdate::Refused(refusal)));
@@ -79,7 +84,10 @@ impl Broker {
         for page in pages {
             self.send_update(now, conn, page);
         }
-        self.send_update(now, conn, frame(room, RoomUpdate::Entered));
+
+        let receipt = self.issue_receipt(now, conn, room, stay.is_some());
+        let entered = ServerMessage::Room { room: room.to_owned(), update: RoomUpdate::Entered, receipt };
+        self.send_update(now, conn, encode(&entered).into());
         self.rooms_changed(now, conn, false);
     }
 
@@ -89,6 +97,7 @@ impl Broker {
         conn: ConnId,
         room: &str,
         profile: &Profile,
+        stay: Option<RoomStay>,
     ) -> Result<(), Refusal> {
         let now_unix_s = self.unix_ms(now) / 1000;
         let member = self.with_cluster_mut(conn).filter(|(_, cluster)| cluster.config.home.is_none());
@@ -96,6 +105,9 @@ impl Broker {
         check_room_name(room)
             .map_err(|error| Refusal { hint: error.to_string(), ..Refusal::new(Code::BadName) })?;
         profile.check().map_err(|error| Refusal::new(Code::BadMessage).detail(error))?;
+        if let Some(stay) = stay {
+            cluster.check_stay(now_unix_s, room, presence, &stay)?;
+        }
 
         let standing = &presence.access.standing;
         if !standing.may_enter(cluster.access.rules.as_deref(), room) {
@@ -204,6 +216,9 @@ impl Broker {
         let Some(members) = cluster.access.rooms.get_mut(room) else { return };
         let Some(RoomEntry { member, .. }) = members.remove(&conn) else { return };
         self.outputs.push_back(event(name, room, &member, Some(departure), members.len()));
+        if departure == Departure::Disconnected {
+            cluster.access.room_returns.note_disconnect(now, room, member.id);
+        }
 
         if members.is_empty() {
             cluster.access.rooms.remove(room);
@@ -249,7 +264,7 @@ fn forbidden(room: &str) -> Refusal {
 }
 
 fn frame(room: &str, update: RoomUpdate) -> Arc<str> {
-    encode(&ServerMessage::Room { room: room.to_owned(), update }).into()
+    encode(&ServerMessage::Room { room: room.to_owned(), update, receipt: None }).into()
 }
 
 /// Puts encoded members into frames.

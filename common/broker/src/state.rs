@@ -15,6 +15,7 @@ mod refused;
 mod relays;
 mod removals;
 mod reports;
+mod room_returns;
 mod stamps;
 
 use std::net::SocketAddr;

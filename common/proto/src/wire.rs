@@ -46,7 +46,9 @@ pub use self::offers::{MAX_OFFER_USERS, MAX_OFFERS, Offer};
 pub use self::relays::{MAX_RELAYS, RELAYS_PER_PAIR, RelayRtt, RelayState, relay_key};
 pub use self::report::{MAX_REPORTED_NODES, MAX_REPORTED_SERVICES, MemberReport, MemberWork, ServiceWork};
 pub use self::resumption::{PresenceRecord, Resumption};
-pub use self::room::{MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, RoomMember, RoomUpdate};
+pub use self::room::{
+    MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, ROOM_RETURN_TIMEOUT, RoomMember, RoomReceipt, RoomStay, RoomUpdate,
+};
 
 /// The former name of [`LeaseOperation`].
 #[deprecated = "renamed to `LeaseOperation`"]
@@ -270,6 +272,9 @@ pub enum ClientMessage {
         /// As in [`RoomMember`].
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         metadata: BTreeMap<String, String>,
+        /// The stay to continue, if the node is re-entering automatically after a reconnect.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        stay: Option<RoomStay>,
     },
     /// Leaves a room. The server answers [`RoomUpdate::Exited`].
     LeaveRoom {
@@ -456,6 +461,9 @@ pub enum ServerMessage {
         room: String,
         /// The news.
         update: RoomUpdate,
+        /// Accompanies [`RoomUpdate::Entered`]. Older servers omit it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        receipt: Option<Box<RoomReceipt>>,
     },
     /// Answers leave. The connection closes.
     Left,

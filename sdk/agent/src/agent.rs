@@ -513,8 +513,10 @@ impl Agent {
             ServerMessage::Permit { peer, permit } if self.is_at_home() => {
                 self.set_permit(now, peer, *permit);
             }
-            ServerMessage::Room { room, update } => {
-                self.rooms.update(&mut self.env, now, &room, update, |env| self.control.fetch_pass(env));
+            ServerMessage::Room { room, update, receipt } => {
+                self.rooms.update(&mut self.env, now, &room, update, receipt.as_deref(), |env| {
+                    self.control.fetch_pass(env)
+                });
             }
             // The control machine handles all other messages itself.
             _ => self.env.counters.control_refused += 1,

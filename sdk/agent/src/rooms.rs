@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::{
-    ClientMessage, MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, Refusal, RoomMember, RoomUpdate,
+    ClientMessage, MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, ROOM_RETURN_TIMEOUT, Refusal, RoomMember,
+    RoomReceipt, RoomStay, RoomUpdate,
 };
 use meetpoint_proto::{Code, NodeId, NodeName};
 
@@ -16,8 +17,6 @@ use crate::api::{Output, RoomNews};
 use crate::env::Env;
 use crate::small::{SmallMap, SmallSet};
 
-/// How long members that have lost the same server may take to come back: more than their longest default backoff.
-const RETURN_TIMEOUT: Duration = Duration::from_secs(40);
 /// A full room, and as many members that may not come back.
 const MAX_MEMBERS: usize = 2 * MAX_ROOM_MEMBERS;
 /// Bounds on a delay that the server orders.
@@ -38,7 +37,8 @@ struct Room {
     name: String,
     metadata: BTreeMap<String, String>,
     state: State,
-    was_entered: bool,
+    /// `None` until the node has entered the room for the first time.
+    stay: Option<RoomStay>,
     /// A pass was fetched because the server refused this room.
     has_fresh_pass: bool,
     members: SmallMap<NodeId, RoomMember>,
@@ -54,12 +54,35 @@ impl Room {
     fn enter(&mut self, env: &mut Env) {
         self.state = State::Entering;
         self.missing = self.members.keys().copied().collect();
-        env.send(ClientMessage::EnterRoom { room: self.name.clone(), metadata: self.metadata.clone() });
+        env.send(ClientMessage::EnterRoom {
+            room: self.name.clone(),
+            metadata: self.metadata.clone(),
+            stay: self.stay,
+        });
+    }
+
+    fn entered(&mut self, env: &mut Env, now: Instant, receipt: Option<&RoomReceipt>) {
+        if let Some(awaited) = receipt.and_then(|receipt| receipt.awaited.as_ref()) {
+            let gone: Vec<_> = self.missing.iter().copied().filter(|id| !awaited.contains(id)).collect();
+            for id in gone {
+                self.missing.remove(&id);
+                self.remove(env, id);
+            }
+        }
+
+        let wait = receipt.map_or(Duration::MAX, |receipt| Duration::from_millis(receipt.wait_ms));
+        self.state = State::Inside((!self.missing.is_empty()).then(|| now + wait.min(ROOM_RETURN_TIMEOUT)));
+        self.has_fresh_pass = false;
+
+        if self.stay.is_none() {
+            self.tell(env, RoomNews::Entered);
+        }
+        self.stay = Some(receipt.map_or(self.stay.unwrap_or_default(), |receipt| receipt.stay));
     }
 
     /// Whether a moderator ended this stay. Only the application may decide to enter again.
     fn is_removed(&self, code: Code) -> bool {
-        self.was_entered && matches!(code, Code::RemovedFromRoom | Code::RoomClosed)
+        self.stay.is_some() && matches!(code, Code::RemovedFromRoom | Code::RoomClosed)
     }
 
     fn needs_new_pass(&self, code: Code) -> bool {
@@ -103,7 +126,7 @@ impl Rooms {
             name,
             metadata,
             state: State::NoServer,
-            was_entered: false,
+            stay: None,
             has_fresh_pass: false,
             members: SmallMap::default(),
             missing: SmallSet::default(),
@@ -146,7 +169,7 @@ impl Rooms {
             }
             // During an upgrade the next leader may have rooms again.
             Some(false) => {
-                for room in self.rooms.extract_if(.., |room| !room.was_entered) {
+                for room in self.rooms.extract_if(.., |room| room.stay.is_none()) {
                     let hint = "the server is too old to support rooms; upgrade the server".to_owned();
                     room.tell(
                         env,
@@ -165,6 +188,7 @@ impl Rooms {
         now: Instant,
         name: &str,
         update: RoomUpdate,
+        receipt: Option<&RoomReceipt>,
         fetch_pass: impl FnOnce(&mut Env) -> bool,
     ) {
         if let Some(at) = self.leaving.iter().position(|room| room == name) {
@@ -179,13 +203,7 @@ impl Rooms {
             RoomUpdate::Joined(members) => members.into_iter().for_each(|member| room.add(env, member)),
             RoomUpdate::Left(id) => room.remove(env, id),
             RoomUpdate::Exited => env.counters.control_refused += 1,
-            RoomUpdate::Entered => {
-                room.state = State::Inside((!room.missing.is_empty()).then(|| now + RETURN_TIMEOUT));
-                room.has_fresh_pass = false;
-                if !std::mem::replace(&mut room.was_entered, true) {
-                    room.tell(env, RoomNews::Entered);
-                }
-            }
+            RoomUpdate::Entered => room.entered(env, now, receipt),
             RoomUpdate::Refused(Refusal { code, retry_after_ms: Some(ms), .. }) if !room.is_removed(code) => {
                 room.state =
                     State::Deferred(now + Duration::from_millis(ms).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY));

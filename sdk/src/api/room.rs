@@ -108,8 +108,9 @@ impl RoomError {
 /// # Reconnecting
 ///
 /// While the node is disconnected from the server, the list of members does not change. After
-/// reconnecting, the node enters the room again automatically. Members that have not returned
-/// within 40 seconds are reported as having left.
+/// reconnecting, the node enters the room again automatically. It does not if a moderator removed
+/// it or closed the room in the meantime. Members that were also disconnected have up to 40 seconds
+/// to return before they are reported as having left.
 ///
 /// # Examples
 ///

@@ -39,11 +39,13 @@ export function rooms(store) {
     list.show(matching);
   }
 
-  const end = asking(store, notes, async (/** @type {AbortSignal} */ signal) => {
+  const card = listCard('Rooms', list, search.element, total);
+  const end = loadInto(card, store, notes, async (/** @type {AbortSignal} */ signal) => {
     loaded = await all(`${store.base()}/rooms`, signal, MAX_ROOMS);
+    card.hidden = false;
     show();
   });
-  return { title: 'Rooms', element: [head('Rooms', more), notes, listCard('Rooms', list, search.element, total)], end };
+  return { title: 'Rooms', element: [head('Rooms', more), notes, card], end };
 }
 
 /** @type {(store: Store, route: string[]) => object} */
@@ -60,13 +62,28 @@ export function room(store, [name]) {
     actionColumn(store, (/** @type {Member} */ one) => action(store, 'Remove', () => removeMember(store, name, one), { about: one.name, key: one.id })),
   ], 'This room has no members.');
 
-  const end = asking(store, notes, async (/** @type {AbortSignal} */ signal) => {
+  const card = listCard('Members', list, h('h2', {}, 'Members'), total);
+  const end = loadInto(card, store, notes, async (/** @type {AbortSignal} */ signal) => {
     const { members } = await get(roomPath(store, name), signal);
+    card.hidden = false;
     total.textContent = plural(members.length, 'member');
     list.show(members);
   });
   const heading = withActions(head(['Room ', h('bdi', {}, name)]), action(store, 'Close room', () => closeRoom(store, name)));
-  return { title: `Room ${isolated(name)}`, element: [heading, notes, listCard('Members', list, h('h2', {}, 'Members'), total)], end };
+  return { title: `Room ${isolated(name)}`, element: [heading, notes, card], end };
+}
+
+/**
+ * Polls for a list. Its card is hidden until `load` shows it, and while the server cannot provide
+ * the list, because the rooms would otherwise appear to be empty.
+ * @type {(card: HTMLElement, store: Store, notes: HTMLElement, load: (signal: AbortSignal) => Promise<void>) => () => void}
+ */
+function loadInto(card, store, notes, load) {
+  card.hidden = true;
+  return asking(store, notes, (/** @type {AbortSignal} */ signal) => load(signal).catch((error) => {
+    if (error.status === 503) card.hidden = true;
+    throw error;
+  }));
 }
 
 /**

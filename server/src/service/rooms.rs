@@ -3,6 +3,9 @@
 //! Rooms exist only in the broker's memory. The registry stores a ban for each removal, and the
 //! broker removes the members when that ban is committed.
 
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
 use meetpoint_broker::{BanTarget, Broker, RoomBan, RoomBanKey};
 use meetpoint_proto::wire::RoomMember;
 use meetpoint_proto::{ClusterName, NodeId};
@@ -10,7 +13,8 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{Service, ServiceError};
-use crate::store::{StoreError, attestations, room_bans};
+use crate::store::clusters::ClusterId;
+use crate::store::{Store, StoreError, attestations, nodes, room_bans};
 use crate::telemetry::events::{Event, Sender};
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
@@ -23,8 +27,36 @@ const RETAINED_BANS: usize = 10_000;
 const MAX_BANS: usize = 100_000;
 /// A removal adds up to two bans, so deleting three lets the table shrink.
 const PRUNED_PER_REMOVAL: u32 = 3;
+/// In a larger cluster, some node is almost always offline, so returns are not tracked by node.
+const MAX_EARLIER_NODES: u32 = 1_000;
+
+/// The nodes that were registered when this server started or became the leader. Any of them may
+/// have been in a room. `None` stands for nodes that are too many to list.
+pub(super) struct EarlierNodes(BTreeMap<ClusterId, Vec<Option<NodeId>>>);
+
+impl EarlierNodes {
+    pub(super) async fn load(store: &Store) -> Result<Self, StoreError> {
+        let mut clusters = BTreeMap::<_, Vec<_>>::new();
+        for (cluster, node) in nodes::ids_by_cluster(store.reads(), MAX_EARLIER_NODES).await? {
+            clusters.entry(cluster).or_default().push(node);
+        }
+        Ok(Self(clusters))
+    }
+}
 
 impl Service {
+    /// Returns how much longer members may take to return to their rooms after a restart or a
+    /// failover, or `None` if the rooms are complete.
+    pub(crate) async fn rooms_incomplete_for(&self, cluster: &str) -> Result<Option<Duration>, ServiceError> {
+        let id = self.cluster(cluster)?.id;
+        let Some(earlier) = self.earlier_nodes.0.get(&id) else { return Ok(None) };
+        let earlier: Option<Vec<NodeId>> = earlier.iter().copied().collect();
+        self.query_rooms(cluster, move |broker, cluster| {
+            broker.rooms_incomplete_for(Instant::now(), cluster, earlier.as_deref())
+        })
+        .await
+    }
+
     /// Returns a page of room names with their member counts.
     pub(crate) async fn rooms(
         &self,

@@ -795,6 +795,11 @@ problems! {
         hint: "retry once a majority of the servers has elected a leader; before retrying a write, check \
              whether it was already applied",
     }
+    RoomsRecovering = SERVICE_UNAVAILABLE, "rooms_recovering" {
+        meaning: "Members may still be returning to their rooms, so a list could be incomplete.",
+        causes: ["The server has just restarted, or the leader has just changed."],
+        hint: "try again in a few seconds; you can already remove members and close rooms",
+    }
     NotReady = SERVICE_UNAVAILABLE, "not_ready" {
         meaning: "The server is running, but one of its components is not working.",
         causes: [

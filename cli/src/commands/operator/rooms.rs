@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::answer::parse;
 use super::client::{Access, Client};
-use super::node::tags_text;
+use super::node::{Node, named, tags_text};
 use super::{PAGE_SIZE, cluster_path, show_answer};
 use crate::args::{ClusterArgs, RoomsArgs, RoomsCommand};
 use crate::exit::Failure;
@@ -65,7 +65,7 @@ pub(crate) async fn run(RoomsArgs { at, command }: RoomsArgs) -> Result<(), Fail
 
             show_answer(server, &response, |Removal { removed }| match removed {
                 0 => format!(
-                    "{} had no members, but earlier passes no longer grant access to it",
+                    "closed {}; no members were online, and earlier passes no longer grant access to it",
                     label(&room)
                 ),
                 _ => format!("closed {} and removed {}", label(&room), plural(removed, "member", "members")),
@@ -78,23 +78,35 @@ async fn remove(at: &ClusterArgs, room: &str, member: &str, reason: Option<&str>
     let client = Client::new(&at.server, Access::Change)?;
     let id = match member.parse::<NodeId>() {
         Ok(id) => id,
-        Err(_) => id_of(&parse(&client.get(&room_path(at, room, "", None)).await?)?, member)?,
+        Err(_) => id_of(&client, at, room, member).await?,
     };
 
     let path = room_path(at, room, &format!("/members/{id}"), reason);
     let response = client.call(Method::DELETE, &path, None).await?;
     show_answer(&at.server, &response, |Removal { removed }| match removed {
-        0 => format!("{member} was not in {}, but can no longer enter with an earlier pass", label(room)),
+        0 => format!(
+            "{member} is offline or not in {}, and can no longer enter with an earlier pass",
+            label(room)
+        ),
         _ => format!("removed {member} from {}", label(room)),
     })
 }
 
-fn id_of(room: &Room, name: &str) -> Result<NodeId, Failure> {
-    let member = room.members.iter().find(|member| is_same_name(&member.name, name));
-    member.map(|member| member.id).ok_or_else(|| {
+/// Looks up a name in the room, or else among the registered nodes. The room does not list members
+/// that are disconnected, and cannot be listed right after a restart.
+async fn id_of(client: &Client, at: &ClusterArgs, room: &str, name: &str) -> Result<NodeId, Failure> {
+    if let Ok(response) = client.get(&room_path(at, room, "", None)).await {
+        let Room { members, .. } = parse(&response)?;
+        if let Some(member) = members.iter().find(|member| is_same_name(&member.name, name)) {
+            return Ok(member.id);
+        }
+    }
+
+    let nodes: Vec<Node> = parse(&client.list(&cluster_path(at, "nodes"), PAGE_SIZE).await?)?;
+    named(&nodes, name).ok().and_then(|node| node.id.parse().ok()).ok_or_else(|| {
         Failure::failed(format!(
             "{} has no node named {name}; run `meetpoint rooms show ROOM` to list the names and IDs",
-            label(&room.name)
+            label(room)
         ))
     })
 }

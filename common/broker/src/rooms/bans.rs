@@ -36,6 +36,29 @@ impl Broker {
         }
     }
 
+    /// Lists the bans that reject a pass, with the room and the error for each. A closed room is
+    /// only included if the pass lists it.
+    pub fn bans_against<'a>(
+        &'a self,
+        now_unix_s: u64,
+        name: &ClusterName,
+        node: NodeId,
+        owner: Option<&'a str>,
+        pass: &'a PassTerms,
+    ) -> impl Iterator<Item = (&'a str, Refusal)> {
+        let bans = self.clusters.get(name).into_iter().flat_map(|cluster| &cluster.access.room_bans);
+
+        bans.filter(move |(_, ban)| ban.rejects(now_unix_s, Some(pass))).filter_map(move |(key, ban)| {
+            let code = match &key.target {
+                BanTarget::Everyone if pass.has_room(&key.room) => Code::RoomClosed,
+                BanTarget::Node(banned) if *banned == node => Code::RemovedFromRoom,
+                BanTarget::Owner(banned) if owner == Some(banned.as_str()) => Code::AccessDenied,
+                _ => return None,
+            };
+            Some((key.room.as_str(), ban.refusal(now_unix_s, code, Some(pass))))
+        })
+    }
+
     pub(crate) fn set_room_ban(
         &mut self,
         now: Instant,
@@ -58,12 +81,13 @@ impl Broker {
         };
 
         for &node in &nodes {
+            self.stop_awaiting(now, name, &room, node);
             let Some(cluster) = self.clusters.get_mut(name) else { return };
             if let Some(&conn) = cluster.members.get(&node) {
                 if self.take_room(now, conn, &room, departure) {
                     let pass =
                         self.presence(conn).and_then(|presence| presence.access.standing.pass.as_ref());
-                    let update = RoomUpdate::Refused(ban.refusal(code, pass));
+                    let update = RoomUpdate::Refused(ban.refusal(self.unix_ms(now) / 1000, code, pass));
                     self.send_update(now, conn, frame(&room, update));
                 }
             } else if let Some(absent) = cluster.access.absent.get_mut(&node)
@@ -76,6 +100,20 @@ impl Broker {
         // This comes last so that each member receives the reason before its connections close.
         for node in nodes {
             self.review_permits_of(now, name, node, true);
+        }
+    }
+
+    /// Notifies members that have reconnected and may still be waiting for a removed node.
+    fn stop_awaiting(&mut self, now: Instant, name: &ClusterName, room: &str, node: NodeId) {
+        let Some(cluster) = self.clusters.get_mut(name) else { return };
+        let returns = &mut cluster.access.room_returns;
+        let is_awaited = returns.forget(room, node) || !returns.recovery_left(now).is_zero();
+        let Some(members) = cluster.access.rooms.get(room) else { return };
+
+        let is_inside = cluster.members.get(&node).is_some_and(|conn| members.contains_key(conn));
+        if is_awaited && !is_inside {
+            let members = members.keys().copied().collect();
+            self.tell_room(now, room, members, RoomUpdate::Left(node));
         }
     }
 
@@ -112,7 +150,7 @@ impl ClusterAccess {
         let Some((code, ban)) = found else { return Ok(()) };
 
         let retry_after_ms = (now_unix_s == ban.cutoff_unix_s).then_some(NEXT_SECOND_MS);
-        Err(Refusal { retry_after_ms, ..ban.refusal(code, pass) })
+        Err(Refusal { retry_after_ms, ..ban.refusal(now_unix_s, code, pass) })
     }
 
     /// Returns the latest removal of this node, or closure of the room, that applies to the pass.
@@ -130,7 +168,7 @@ impl ClusterAccess {
             .max_by_key(|(_, ban)| ban.cutoff_unix_s)
     }
 
-    fn ban(&self, room: &str, target: BanTarget) -> Option<&RoomBan> {
+    pub(super) fn ban(&self, room: &str, target: BanTarget) -> Option<&RoomBan> {
         self.room_bans.get(&RoomBanKey { room: room.to_owned(), target })
     }
 }
@@ -146,7 +184,7 @@ impl RoomBan {
     }
 
     /// Builds the error. The hint repeats the reason, because many programs display only the hint.
-    fn refusal(&self, code: Code, pass: Option<&PassTerms>) -> Refusal {
+    pub(super) fn refusal(&self, now_unix_s: u64, code: Code, pass: Option<&PassTerms>) -> Refusal {
         let cause = match code {
             Code::AccessDenied => "another node of this user was removed from the room",
             _ => code.reason_and_remedy().0,
@@ -160,7 +198,11 @@ impl RoomBan {
             None => format!("wait {} s", GRACE.as_secs()),
         };
 
-        let hint = format!("{cause}{reason}; to enter again, {remedy}");
+        let hint = if self.rejects(now_unix_s, pass) {
+            format!("{cause}{reason}; to enter again, {remedy}")
+        } else {
+            format!("{cause}{reason}; the node does not re-enter automatically")
+        };
         Refusal { code, hint, detail: self.reason.clone(), retry_after_ms: None }
     }
 }

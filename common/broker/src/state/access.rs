@@ -15,6 +15,7 @@ use meetpoint_proto::{NodeId, PresenceId, Timers};
 
 use super::directory::DirectoryVersion;
 use super::groups::Groups;
+use super::room_returns::RoomReturns;
 use crate::api::{ConnId, RoomBan, RoomBanKey};
 
 /// How long a peer keeps its permits and rooms without a control connection.
@@ -104,6 +105,8 @@ pub(crate) struct MemberAccess {
     pub(crate) told: Option<DirectoryVersion>,
     /// The node was resumed, or has paths from an earlier presence.
     pub(crate) is_returning: bool,
+    /// The node could not re-enter a room because a moderator had ended its stay.
+    pub(crate) has_lost_stay: bool,
     pub(crate) is_over_relay_quota: bool,
     pub(crate) passes: FixedWindow,
     pub(crate) entries: FixedWindow,
@@ -117,6 +120,7 @@ impl Default for MemberAccess {
             listed: BTreeSet::new(),
             told: None,
             is_returning: false,
+            has_lost_stay: false,
             is_over_relay_quota: false,
             passes: FixedWindow::new(PASSES_PER_WINDOW, RATE_WINDOW),
             entries: FixedWindow::new(ENTRIES_PER_WINDOW, RATE_WINDOW),
@@ -153,6 +157,7 @@ pub(crate) struct ClusterAccess {
     pub(crate) rooms: BTreeMap<String, BTreeMap<ConnId, RoomEntry>>,
     /// A copy of the room bans in the registry, which limits their number.
     pub(crate) room_bans: BTreeMap<RoomBanKey, RoomBan>,
+    pub(crate) room_returns: RoomReturns,
     /// Members that rejoined during their grace period, and may still have former rooms.
     pub(crate) rejoined: BTreeSet<NodeId>,
     /// Members whose directory still follows earlier rules.

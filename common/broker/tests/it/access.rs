@@ -5,11 +5,11 @@ use std::time::Duration;
 use meetpoint_broker::{BanTarget, ConnId, Event, Input, LeaseHolder, Limits, Output};
 use meetpoint_proto::access::Attributes;
 use meetpoint_proto::wire::{
-    ClientMessage, Hello, LeaseOperation, LeaseRequest, LeaseState, Pass, ServerMessage, encode,
+    ClientMessage, Hello, LeaseOperation, LeaseRequest, LeaseState, Pass, RoomStay, ServerMessage, encode,
 };
 use meetpoint_proto::{Code, EffectiveNetwork};
 
-use crate::rig::users::{ban, cluster, enter, id, owner, rule, rules, terms};
+use crate::rig::users::{ban, cluster, enter, id, owner, reenter, rule, rules, terms};
 use crate::rig::{Rig, config, connect, hello, key, token};
 
 fn with_rule(from: &str, to: &str) -> Rig {
@@ -298,5 +298,23 @@ fn a_new_broker_enforces_the_passes_of_peers_that_stay_offline() {
         rig.live(Duration::from_secs(seconds));
         let denied: Vec<u16> = (2..6).filter(|n| permits(&rig, conn, *n).contains(&false)).collect();
         assert_eq!(denied, expected);
+    }
+}
+
+#[test]
+fn a_new_broker_does_not_wait_for_removed_members() {
+    for (target, expected) in [
+        (BanTarget::Node(id(1)), vec![false]),
+        (BanTarget::Node(id(2)), vec![false]),
+        (BanTarget::Everyone, vec![false]),
+        (BanTarget::Node(id(3)), vec![]),
+    ] {
+        let mut rig = with_rule("*", "same-room");
+        rig.feed(ban(target));
+
+        let ann = rig.user(1, "ann");
+        rig.say(ann, reenter(RoomStay::default()));
+        rig.say(ann, ClientMessage::WatchPermits { peers: vec![id(2)] });
+        assert_eq!(permits(&rig, ann, 2), expected);
     }
 }

@@ -5,10 +5,12 @@ use std::time::Duration;
 use meetpoint_broker::{BanTarget, ConnId};
 use meetpoint_proto::EffectiveNetwork;
 use meetpoint_proto::access::PassTerms;
-use meetpoint_proto::wire::{ClientMessage, MAX_ROOMS_PER_NODE, RoomUpdate, ServerMessage};
+use meetpoint_proto::wire::{
+    ClientMessage, MAX_ROOMS_PER_NODE, RoomReceipt, RoomStay, RoomUpdate, ServerMessage,
+};
 
 use crate::rig::Rig;
-use crate::rig::users::{ban, cluster, enter, id, owner, rule, rules};
+use crate::rig::users::{ban, cluster, enter, id, owner, reenter, rule, rules};
 
 fn updates(rig: &Rig, conn: ConnId) -> Vec<&str> {
     let mut words = Vec::new();
@@ -23,6 +25,26 @@ fn updates(rig: &Rig, conn: ConnId) -> Vec<&str> {
         }
     }
     words
+}
+
+fn receipt(rig: &Rig, conn: ConnId) -> RoomReceipt {
+    let receipts = rig.sent(conn).filter_map(|message| match message {
+        ServerMessage::Room { receipt, .. } => receipt.clone(),
+        _ => None,
+    });
+    *receipts.last().expect("a receipt")
+}
+
+/// Returns the stay of node 1 in the room `game`, at a broker without bans.
+fn earlier_stay() -> RoomStay {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    let conn = rig.user(1, "ann");
+    rig.say(conn, enter("game"));
+    receipt(&rig, conn).stay
+}
+
+fn renewed_pass(room: &str) -> PassTerms {
+    PassTerms { rooms: vec![room.into()], until_unix_s: 1_800_001_000, issued_unix_s: Some(1_800_000_050) }
 }
 
 #[test]
@@ -57,7 +79,7 @@ fn a_crowd_arrives_paced_and_in_pages() {
     let conns: Vec<ConnId> = (0..140).map(|n| rig.user(n, "user")).collect();
     for &conn in &conns {
         let metadata = [("note".to_owned(), "x".repeat(500))].into();
-        rig.say(conn, ClientMessage::EnterRoom { room: "game []".into(), metadata });
+        rig.say(conn, ClientMessage::EnterRoom { room: "game []".into(), metadata, stay: None });
     }
     assert_eq!(updates(&rig, conns[0]).len(), 128);
     rig.pass(Duration::from_millis(100));
@@ -104,4 +126,81 @@ fn other_nodes_of_a_removed_user_may_stay_but_not_enter() {
     rig.say(outside, enter("game-2"));
     assert_eq!(updates(&rig, inside), ["entered", "entered"]);
     assert_eq!(updates(&rig, outside), ["access_denied", "entered"]);
+}
+
+#[test]
+fn a_ban_ends_only_the_stays_that_began_before_it() {
+    for (target, code) in
+        [(BanTarget::Node(id(1)), "removed_from_room"), (BanTarget::Everyone, "room_closed")]
+    {
+        for pass in [Some(renewed_pass("game")), None] {
+            let restart = || {
+                let mut rig = Rig::new(EffectiveNetwork::Private);
+                rig.feed(ban(target.clone()));
+                rig.pass(Duration::from_secs(100));
+                let conn = rig.attested(1, owner("ann"), pass.clone());
+                (rig, conn)
+            };
+
+            let (mut rig, conn) = restart();
+            rig.say(conn, reenter(earlier_stay()));
+            rig.say(conn, enter("game"));
+            assert_eq!(updates(&rig, conn), [code, "entered"]);
+
+            let stay = receipt(&rig, conn).stay;
+            let (mut rig, conn) = restart();
+            rig.say(conn, reenter(stay));
+            assert_eq!(updates(&rig, conn), ["entered"]);
+        }
+    }
+}
+
+#[test]
+fn without_access_only_a_former_member_learns_of_a_closure() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    rig.feed(ban(BanTarget::Everyone));
+
+    for (n, expected) in [(1, "room_closed"), (2, "access_denied")] {
+        let conn = rig.attested(n, owner("ann"), Some(renewed_pass("lobby")));
+        rig.say(conn, reenter(earlier_stay()));
+        assert_eq!(updates(&rig, conn), [expected]);
+    }
+}
+
+#[test]
+fn only_recently_disconnected_members_are_awaited() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    let [ann, bob, eve] = [1, 2, 3].map(|n| rig.user(n, "user"));
+    for conn in [ann, bob, eve] {
+        rig.say(conn, reenter(RoomStay::default()));
+    }
+    assert_eq!(receipt(&rig, ann).awaited, None, "anyone may return to a new broker");
+
+    rig.live(Duration::from_secs(40));
+    rig.exit(bob);
+    rig.exit(eve);
+    rig.feed(ban(BanTarget::Node(id(3))));
+    rig.say(ann, reenter(RoomStay::default()));
+    assert_eq!(receipt(&rig, ann).awaited, Some(vec![id(2)]));
+
+    rig.live(Duration::from_secs(40));
+    rig.say(ann, reenter(RoomStay::default()));
+    assert_eq!(receipt(&rig, ann).awaited, Some(Vec::new()));
+}
+
+#[test]
+fn rooms_are_incomplete_until_all_nodes_return_or_time_runs_out() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    let is_complete =
+        |rig: &Rig, nodes: &[_]| rig.broker.rooms_incomplete_for(rig.now, &cluster(), Some(nodes)).is_none();
+    let ann = rig.user(1, "ann");
+    rig.say(ann, enter("game"));
+    assert!(!is_complete(&rig, &[id(1)]));
+
+    rig.live(Duration::from_secs(5));
+    assert!(is_complete(&rig, &[id(1)]));
+    assert!(!is_complete(&rig, &[id(1), id(2)]));
+
+    rig.live(Duration::from_secs(35));
+    assert!(is_complete(&rig, &[id(1), id(2)]));
 }

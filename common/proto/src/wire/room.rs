@@ -2,6 +2,7 @@
 //! when a node enters or leaves.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +14,34 @@ use crate::id::NodeId;
 pub const MAX_ROOM_MEMBERS: usize = 1_000;
 /// The most rooms that one node is in.
 pub const MAX_ROOMS_PER_NODE: usize = 32;
+/// How long disconnected members may take to return. It exceeds their longest default backoff.
+pub const ROOM_RETURN_TIMEOUT: Duration = Duration::from_secs(40);
+
+/// Records the removals that preceded a node's entry into a room. Any later removal ends the stay,
+/// even if the node has renewed its pass since.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RoomStay {
+    /// When the node was last removed from the room, or 0.
+    pub removed_unix_s: u64,
+    /// When the room was last closed, or 0.
+    pub closed_unix_s: u64,
+    /// Proves that the node has been in the room, and may therefore read a moderator's reason.
+    pub proof: [u8; 16],
+}
+
+/// The details of a successful entry into a room.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RoomReceipt {
+    /// The value to send when re-entering automatically.
+    pub stay: RoomStay,
+    /// The disconnected members that may still return, or `None` if any member may.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaited: Option<Vec<NodeId>>,
+    /// How much longer to wait for those members.
+    pub wait_ms: u64,
+}
 
 /// A node in a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -87,3 +87,20 @@ async fn any_room_name_can_be_addressed() {
         assert_eq!(request(&server, "GET", path), json!({"name": name, "members": []}));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rooms_are_not_listed_while_members_may_return() {
+    let (data, mut server) = serve();
+    let node = user(&server, "alice").start().await.expect("it joins");
+    let _room = soon("the room", node.room(ROOM)).await.expect("it enters");
+
+    // The node cannot return, because the server moves to another port.
+    server.process.terminate().expect("a clean exit");
+    let server = Server::on_loopback(data.path(), &[]);
+
+    for path in ["rooms".to_owned(), format!("rooms/{ROOM}")] {
+        let (status, body) = server.operate_here("GET", &format!("/v1/clusters/default/{path}"), "");
+        assert_eq!((status, body["code"].as_str()), (503, Some("rooms_recovering")), "{body}");
+    }
+    assert_eq!(request(&server, "DELETE", &format!("/{ROOM}"))["removed"], 0);
+}

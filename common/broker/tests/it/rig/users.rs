@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ed25519_dalek::SigningKey;
 use meetpoint_broker::{BanTarget, ConnId, Input, Output, RoomBan, RoomBanKey};
 use meetpoint_proto::access::{Allowed, Attributes, Document, PassTerms, Rule, Rules};
-use meetpoint_proto::wire::{ClientMessage, Hello};
+use meetpoint_proto::wire::{ClientMessage, Hello, RoomStay};
 use meetpoint_proto::{ClusterName, NodeId};
 
 use super::{Rig, addr, hello, token};
@@ -48,7 +48,12 @@ pub(crate) fn rules(rules: Vec<Rule>) -> Input {
 }
 
 pub(crate) fn enter(room: &str) -> ClientMessage {
-    ClientMessage::EnterRoom { room: room.into(), metadata: BTreeMap::new() }
+    ClientMessage::EnterRoom { room: room.into(), metadata: BTreeMap::new(), stay: None }
+}
+
+/// An automatic re-entry into the room `game`.
+pub(crate) fn reenter(stay: RoomStay) -> ClientMessage {
+    ClientMessage::EnterRoom { room: "game".into(), metadata: BTreeMap::new(), stay: Some(stay) }
 }
 
 /// A ban from the room `game`, which is created at the rig's start and expires after 10 seconds.

@@ -14,7 +14,7 @@ use self::query::{NameQuery, ReasonQuery};
 use crate::http::App;
 use crate::http::api::nodes::parse_id;
 use crate::http::middleware::extract::{Admin, PageQuery, Path, Query, Reader};
-use crate::http::middleware::problem::Problem;
+use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 
@@ -75,7 +75,8 @@ pub(crate) struct RoomRemoval {
 
 /// List rooms
 ///
-/// Only rooms that have members are listed.
+/// Only rooms that have members are listed. For up to 40 seconds after a restart or failover, the
+/// request fails with `rooms_recovering`.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/rooms", tag = "access", operation_id = "list_rooms",
     security(("viewer" = []), ("admin" = [])),
@@ -89,6 +90,7 @@ pub(crate) async fn list(
     Query(page): Query<PageQuery<String>>,
 ) -> Result<Json<RoomPage>, Problem> {
     let (after, limit) = page.parse::<String>()?;
+    require_complete(&app, &cluster).await?;
     let Page { items, next } = app.service.rooms(&cluster, after.unwrap_or_default(), limit).await?;
 
     let items = items.into_iter().map(|(name, member_count)| RoomSummary { name, member_count }).collect();
@@ -97,7 +99,8 @@ pub(crate) async fn list(
 
 /// Get a room's members
 ///
-/// Rooms do not have to be created, so an unused name returns an empty list of members.
+/// Rooms do not have to be created, so an unused name returns an empty list of members. For up to
+/// 40 seconds after a restart or failover, the request fails with `rooms_recovering`.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/rooms/{room}", tag = "access", operation_id = "get_room",
     security(("viewer" = []), ("admin" = [])),
@@ -111,6 +114,7 @@ pub(crate) async fn get(
     Query(name): Query<NameQuery>,
 ) -> Result<Json<RoomView>, Problem> {
     let name = name.resolve(room)?;
+    require_complete(&app, &cluster).await?;
     let members = app.service.room_members(&cluster, name.clone()).await?;
 
     Ok(Json(RoomView { name, members: members.into_iter().map(Into::into).collect() }))
@@ -163,4 +167,20 @@ pub(crate) async fn remove_member(
 
     let removed = app.service.remove_from_room(UnixMs::now(), actor, &cluster, &room, node, reason).await?;
     Ok(Json(RoomRemoval { removed }))
+}
+
+/// Fails while members may be missing, so that a backend does not mistake a live room for empty.
+async fn require_complete(app: &App, cluster: &str) -> Result<(), Problem> {
+    if app.service.is_leaderless() {
+        let detail = "rooms cannot be listed without a leader, because members may be on other servers";
+        return Err(Problem::new(ProblemCode::NotLeading, detail));
+    }
+    let Some(wait) = app.service.rooms_incomplete_for(cluster).await? else { return Ok(()) };
+
+    let detail = format!(
+        "rooms cannot be listed for up to {} s, because members may still be returning after a restart \
+         or failover",
+        wait.as_millis().div_ceil(1000)
+    );
+    Err(Problem::new(ProblemCode::RoomsRecovering, detail))
 }

@@ -128,6 +128,7 @@ fn problems(path: &str, operation: &Operation, is_change: bool) -> Vec<ProblemCo
         operation.tags.iter().flatten().any(|tag| tag == "blocks"),
         &[P::AccessDenied, P::LockedOut, P::BadPass],
     );
+    add(matches!(id, "list_rooms" | "get_room"), &[P::RoomsRecovering]);
     add(true, of_operation(id));
     codes
 }
