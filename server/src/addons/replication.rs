@@ -106,7 +106,6 @@ pub struct RaftServer {
     front: Arc<Front>,
     held: HeldConnections,
     stores: Stores,
-    joined: CancellationToken,
     tasks: Tasks,
     /// Aborts the tasks if this server is dropped without a shutdown.
     _abort_tasks: DropGuard,
@@ -192,7 +191,6 @@ impl RaftServer {
             front,
             held,
             stores,
-            joined: CancellationToken::new(),
             tasks,
             _abort_tasks: abort_tasks,
         })
@@ -232,11 +230,11 @@ impl RaftServer {
         self.consensus.restart_requested()
     }
 
-    /// Returns a token that is cancelled once this server has joined the others. Until then, a new
-    /// server uses a temporary certificate.
+    /// Returns a token that is cancelled once this server has the shared certificate. Until then,
+    /// a new server uses a temporary one.
     #[must_use]
     pub fn joined(&self) -> CancellationToken {
-        self.joined.child_token()
+        self.relay.joined.child_token()
     }
 
     /// Serves until `shutdown`, or until drained.
@@ -327,7 +325,6 @@ impl RaftServer {
     async fn follow(&self) -> bool {
         // A server that has just joined has got the certificate of the others.
         self.relay.renew_certificate();
-        self.joined.cancel();
 
         let listener = listen(&self.leader_context.http).await;
         let handoff = self.leader_context.raft_group.handoff.clone();

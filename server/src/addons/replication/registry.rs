@@ -24,7 +24,7 @@ use crate::config::data_dir::files::{self, ENCLOSED_FILES};
 use crate::store::changeset::joined::JoinedChangesets;
 use crate::store::changeset::{self, Apply};
 use crate::store::older_schema::OlderSchema;
-use crate::store::{newest_schema, relay_limits, replica};
+use crate::store::{newest_schema, peek, relay_limits, replica};
 
 /// How long the changesets of joins are deferred. A new leader applies what is left before it serves: some 5 ms.
 const DEFER_TIME: Duration = Duration::from_millis(250);
@@ -62,6 +62,16 @@ impl RegistryFile {
     /// Waits until another server has changed the relay's credentials or the shared files.
     pub(super) async fn credentials_changed(&self) {
         self.0.credentials_changed.notified().await;
+    }
+
+    /// Returns whether the files that all servers share have been written to the data directory.
+    pub(super) async fn has_shared_files(&self) -> bool {
+        let Ok(Some(mut conn)) = peek(&self.path(), "replica_files").await else { return false };
+        let are_stored = changeset::files(&mut conn).await.is_ok_and(|files| !files.is_empty());
+
+        // The writer holds this lock from the commit until it has written the files.
+        let _written = self.0.writer.lock().await;
+        are_stored
     }
 
     /// Returns the relay users whose restrictions have changed since the last call, or `None` if

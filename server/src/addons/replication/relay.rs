@@ -6,6 +6,7 @@ use std::sync::Arc;
 use meetpoint_io::tasks::Tasks;
 use meetpoint_relay::RelayKeys;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{error, warn};
 
@@ -25,6 +26,8 @@ pub(super) struct Relay {
     pub(super) running: RunningTurn,
     /// Carries the STUN server's observations to the broker.
     pub(super) stun_router: StunRouter,
+    /// Cancelled once the certificate that all servers share is in use.
+    pub(super) joined: CancellationToken,
     keys: watch::Sender<RelayKeys>,
     identity: Arc<Identity>,
     registry: PathBuf,
@@ -58,7 +61,7 @@ impl Relay {
             }
         });
         let registry = config.data.join(files::REGISTRY);
-        Ok(Self { running, stun_router, keys, identity, registry })
+        Ok(Self { running, stun_router, joined: CancellationToken::new(), keys, identity, registry })
     }
 
     /// Uses the credentials of the registry while another server leads, and changes them with it.
@@ -73,7 +76,12 @@ impl Relay {
             });
 
             // Another server may have given this one its certificate.
+            let has_just_joined = !self.joined.is_cancelled() && registry.has_shared_files().await;
             self.renew_certificate();
+            if has_just_joined {
+                self.joined.cancel();
+            }
+
             super::certificates::load(&self.registry, &self.identity).await;
             registry.credentials_changed().await;
         }
@@ -90,6 +98,8 @@ impl Relay {
 
     /// Uses the credentials of this server's own service while it leads.
     pub(super) async fn lead(&self, mut keys: watch::Receiver<RelayKeys>) {
+        self.joined.cancel();
+
         loop {
             let now = keys.borrow_and_update().clone();
             self.keys.send_replace(now);

@@ -12,8 +12,8 @@ fn replicated_servers_print_the_fingerprint_that_they_share() {
 
     let printed = |line: &str| line.strip_prefix("fingerprint ").map(str::to_owned);
     let shared = leader.process.expect_line("a fingerprint", STEP_TIMEOUT, printed).expect("it is printed");
-    let same = |line: &str| printed(line).filter(|own| *own == shared);
-    follower.process.expect_line("the same fingerprint", STEP_TIMEOUT, same).expect("it is printed");
+    let own = follower.process.expect_line("a fingerprint", STEP_TIMEOUT, printed).expect("it is printed");
+    assert_eq!(own, shared);
 
     let status = || {
         let mut command = meetpoint();
