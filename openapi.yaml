@@ -2392,6 +2392,7 @@ paths:
       description: |-
         Nodes that have already joined stay connected until their passes (JWTs) expire. To rotate a key,
         configure both the old and the new key until all passes signed with the old key have expired.
+        Omitted settings return to their defaults, and `warnings` lists those that changed as a result.
       operationId: put_issuer
       parameters:
       - name: cluster
@@ -6799,7 +6800,9 @@ paths:
       tags:
       - access
       summary: List rooms
-      description: Only rooms that have members are listed.
+      description: |-
+        Only rooms that have members are listed. For up to 40 seconds after a restart or failover, the
+        request fails with `rooms_recovering`.
       operationId: list_rooms
       parameters:
       - name: cluster
@@ -6854,7 +6857,7 @@ paths:
         '500':
           $ref: '#/components/responses/internal'
         '503':
-          $ref: '#/components/responses/not_leading-or-overloaded'
+          $ref: '#/components/responses/not_leading-or-overloaded-or-rooms_recovering'
         default:
           $ref: '#/components/responses/refused'
       security:
@@ -6869,7 +6872,9 @@ paths:
       tags:
       - access
       summary: Get a room's members
-      description: Rooms do not have to be created, so an unused name returns an empty list of members.
+      description: |-
+        Rooms do not have to be created, so an unused name returns an empty list of members. For up to
+        40 seconds after a restart or failover, the request fails with `rooms_recovering`.
       operationId: get_room
       parameters:
       - name: cluster
@@ -6933,7 +6938,7 @@ paths:
         '500':
           $ref: '#/components/responses/internal'
         '503':
-          $ref: '#/components/responses/not_leading-or-overloaded'
+          $ref: '#/components/responses/not_leading-or-overloaded-or-rooms_recovering'
         default:
           $ref: '#/components/responses/refused'
       security:
@@ -9770,7 +9775,8 @@ paths:
                 $ref: '#/components/schemas/SessionPage'
               example:
                 items:
-                - client: 20.0.0.7:40001
+                - account: null
+                  client: 20.0.0.7:40001
                   cluster: null
                   id: '3'
                   lifetime_left_s: 540
@@ -10698,6 +10704,7 @@ paths:
                   nodes_present: 2
                   type: DYNAMIC
                 effective: PUBLIC
+                fingerprint: wklk4jd5aoi5ubx7eulnxdaue3kevto4fkwmj6cxjt5chc2qv36a
                 now_unix_ms: 1795321568536
                 seed_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 stun:
@@ -13825,7 +13832,7 @@ components:
           type: array
           items:
             type: string
-          description: The rooms that the pass lists. Access rules and removals from rooms are not considered.
+          description: The rooms that the pass lists. Access rules are not considered.
         tags:
           type: array
           items:
@@ -13835,7 +13842,9 @@ components:
           type: array
           items:
             type: string
-          description: The claims that are missing or ignored, but do not cause a rejection.
+          description: |-
+            Problems that do not cause a rejection: missing or ignored claims, and rooms that the pass
+            cannot enter after a removal.
     PassToCheck:
       type: object
       description: A pass to check.
@@ -15411,6 +15420,11 @@ components:
       - to_peer
       - to_client
       properties:
+        account:
+          type:
+          - string
+          - 'null'
+          description: 'For a node with an owner, the name that usage and quotas use: `CLUSTER/OWNER`.'
         client:
           type: string
           description: The client's address.
@@ -15616,6 +15630,7 @@ components:
       - effective
       - warnings
       - seed_key
+      - fingerprint
       - stun
       - uptime_ms
       - now_unix_ms
@@ -15630,6 +15645,9 @@ components:
           type: string
           description: 'The effective network type of the `default` cluster: `PUBLIC` or `PRIVATE`.'
           example: PUBLIC
+        fingerprint:
+          type: string
+          description: The fingerprint of the server's TLS key, in the format that `--fingerprint` accepts.
         now_unix_ms:
           type: integer
           format: int64
@@ -16341,6 +16359,19 @@ components:
               $ref: '#/components/examples/not_leading'
             overloaded:
               $ref: '#/components/examples/overloaded'
+    not_leading-or-overloaded-or-rooms_recovering:
+      description: Service Unavailable
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            not_leading:
+              $ref: '#/components/examples/not_leading'
+            overloaded:
+              $ref: '#/components/examples/overloaded'
+            rooms_recovering:
+              $ref: '#/components/examples/rooms_recovering'
     older_servers-or-relay_full-or-relay_off:
       description: Conflict
       content:
@@ -17173,6 +17204,15 @@ components:
         status: 503
         title: Service Unavailable
         type: /problems/relay_unreachable
+    rooms_recovering:
+      summary: try again in a few seconds; you can already remove members and close rooms
+      value:
+        code: rooms_recovering
+        detail: a description of the specific error
+        hint: try again in a few seconds; you can already remove members and close rooms
+        status: 503
+        title: Service Unavailable
+        type: /problems/rooms_recovering
     secret_differs:
       summary: check that the node and the server use the same cluster secret; if they do, something between them is terminating TLS
       value:
