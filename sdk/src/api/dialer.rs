@@ -212,7 +212,7 @@ impl Dialer {
     /// Returns the step at which an attempt to connect to `peer` currently has to wait.
     pub(crate) fn waiting_for(&self, peer: &PeerRef) -> WaitingFor {
         let shared = &self.shared;
-        let online = shared.find_peer(trim(&peer.0));
+        let online = shared.find_online(trim(&peer.0));
         let is_disconnected = shared.server().borrow().is_none();
 
         match online {
@@ -233,7 +233,7 @@ impl Dialer {
     ///
     /// [`Node::explain`]: crate::Node::explain
     fn not_met(&self, word: &str, refusal: Refusal) -> ConnectError {
-        if let Some(peer) = self.shared.find_peer(word).filter(|_| refusal.code == Code::NoPath) {
+        if let Some(peer) = self.shared.find_online(word).filter(|_| refusal.code == Code::NoPath) {
             self.note_meeting(peer.id, Outcome::Failed);
         }
         ConnectError::Refused(refusal)

@@ -1,5 +1,6 @@
 //! Rooms, which are named groups in which nodes can discover each other.
 
+mod mates;
 mod roster;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use super::command::Command;
 use super::dialer::Dialer;
 use super::peer_ref::PeerRef;
 use super::shared::Shared;
+pub(super) use mates::RoomMates;
 use roster::Roster;
 
 /// Another node that is in a [`Room`].
@@ -150,6 +152,8 @@ impl Room {
         profile.check().map_err(RoomError::Metadata)?;
         let (changed, changes) = mpsc::channel(1);
         let mut room = Self { roster: Arc::default(), changes, shared: Arc::clone(&dialer.shared) };
+        dialer.shared.room_mates.add(&room.roster);
+
         let writer =
             RoomWriter { name: name.to_owned(), roster: Arc::clone(&room.roster), changed, dropped_at: None };
         let command = Command::EnterRoom { writer, metadata: profile.metadata };

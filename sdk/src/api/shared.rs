@@ -17,6 +17,7 @@ use tokio::sync::{Notify, broadcast, mpsc, watch};
 use super::connect_history::ConnectHistory;
 use super::event::{Classification, Event, Events, Peer};
 use super::path_info::PathInfo;
+use super::room::RoomMates;
 use crate::quic::HandshakeQueue;
 use crate::server::stream::OpenOptions;
 use crate::trace::{Causes, Introductions};
@@ -37,6 +38,7 @@ pub(crate) struct Shared {
     pub(crate) traced_introductions: Introductions,
     /// Notifies the driver that the application has dropped a `Room`.
     pub(crate) room_dropped: Notify,
+    pub(super) room_mates: RoomMates,
     pub(crate) is_suspended: AtomicBool,
 }
 
@@ -177,6 +179,7 @@ impl Shared {
                 traced_connects: Causes::default(),
                 traced_introductions: Introductions::default(),
                 room_dropped: Notify::new(),
+                room_mates: RoomMates::default(),
                 is_suspended: AtomicBool::new(false),
             }),
             receiver,
@@ -308,6 +311,8 @@ impl Shared {
 
     /// Records the NAT behavior of a peer, if that peer is online.
     pub(crate) fn set_peer_behavior(&self, peer: NodeId, behavior: NatBehavior) {
+        self.room_mates.set_behavior(peer, behavior);
+
         let mut state = self.state.lock();
         if state.peers.contains_key(&peer) {
             state.peer_behaviors.insert(peer, behavior);
@@ -315,7 +320,8 @@ impl Shared {
     }
 
     pub(crate) fn peer_behavior(&self, peer: &NodeId) -> Option<NatBehavior> {
-        self.state.lock().peer_behaviors.get(peer).copied()
+        let listed = self.state.lock().peer_behaviors.get(peer).copied();
+        listed.or_else(|| self.room_mates.behavior(peer))
     }
 
     /// Runs `act` with exclusive access to the history of connection attempts.
@@ -330,6 +336,11 @@ impl Shared {
             Ok(id) => state.peers.get(&id).cloned(),
             Err(_) => state.named(word).cloned(),
         }
+    }
+
+    /// Like [`Self::find_peer`], but also finds the members of this node's rooms.
+    pub(crate) fn find_online(&self, word: &str) -> Option<Peer> {
+        self.find_peer(word).or_else(|| self.room_mates.find(word))
     }
 
     /// Normalizes an ID, or the name of an online peer, to its canonical form. Any other string is

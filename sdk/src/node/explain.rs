@@ -49,7 +49,7 @@ impl Node {
 }
 
 fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
-    let found = shared.find_peer(word);
+    let found = shared.find_online(word);
     let id = found.as_ref().map(|peer| peer.id).or_else(|| word.parse().ok());
     let own = Party {
         name,

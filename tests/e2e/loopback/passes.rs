@@ -75,6 +75,9 @@ impl Game {
         bob.expect_join("alice").await;
         let ends = connect(&alice.node, &bob.node).await;
         assert_eq!(ends.each_ref().map(Connection::peer_owner), [Some("bob"), Some("alice")]);
+
+        let explanation = alice.node.explain(bob.node.name());
+        assert!(explanation.contains("they are connected"), "{explanation}");
         Self { alice, bob, ends }
     }
 

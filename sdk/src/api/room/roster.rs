@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use meetpoint_agent::RoomNews;
-use meetpoint_proto::{NodeId, wire};
+use meetpoint_proto::{NatBehavior, NodeId, wire};
 
 use super::{RoomError, RoomEvent, RoomMember};
 
@@ -14,6 +14,8 @@ const MAX_EVENTS: usize = 4_096;
 #[derive(Debug, Default)]
 pub(super) struct Roster {
     pub(super) members: BTreeMap<NodeId, RoomMember>,
+    /// The NAT behavior of members, learned from introductions.
+    pub(super) behaviors: BTreeMap<NodeId, NatBehavior>,
     pub(super) is_entered: bool,
     pub(super) error: Option<RoomError>,
     /// The reader's view of the members, based on the events it has consumed so far.
@@ -31,7 +33,10 @@ impl Roster {
                 self.members.insert(id, member.clone());
                 self.events.push_back(RoomEvent::Joined(member));
             }
-            RoomNews::Left(id) => self.events.extend(self.members.remove(&id).map(RoomEvent::Left)),
+            RoomNews::Left(id) => {
+                self.behaviors.remove(&id);
+                self.events.extend(self.members.remove(&id).map(RoomEvent::Left));
+            }
             RoomNews::Entered => self.is_entered = true,
             RoomNews::Refused(refusal) => self.error = Some(RoomError::Refused(refusal)),
         }
