@@ -31,9 +31,10 @@ pub(super) struct Passes {
     /// The end of the pass in [`Env`], if a server has accepted it.
     accepted_until: Option<Instant>,
     /// The pass that a server has most recently rejected as expired.
-    pub(super) expired: Option<Pass>,
-    /// Whether the latest fetch returned that pass again.
-    is_stale: bool,
+    expired: Option<Pass>,
+    /// Whether to reconnect as soon as a different pass arrives. This is not done every time,
+    /// because a backend with a wrong clock returns a new expired pass for each request.
+    skips_backoff: bool,
     due: Option<Instant>,
     backoff: Backoff,
 }
@@ -45,10 +46,16 @@ impl Passes {
             offered: None,
             accepted_until: None,
             expired: None,
-            is_stale: false,
+            skips_backoff: false,
             due: None,
             backoff: Backoff::new(backoff),
         }
+    }
+
+    /// Records that a server has rejected the current pass as expired.
+    pub(super) fn note_expired(&mut self, env: &Env) {
+        self.skips_backoff |= self.expired.is_none();
+        self.expired.clone_from(&env.pass);
     }
 
     fn offer(&mut self, env: &mut Env, now: Instant, pass: Pass) {
@@ -116,9 +123,9 @@ impl Control {
             return Step::None;
         }
 
-        let was_stale = self.passes.is_stale;
-        self.passes.is_stale = self.passes.expired.as_ref() == Some(&pass);
-        if self.passes.is_stale {
+        let is_stale = self.passes.expired.as_ref() == Some(&pass);
+        let skips_backoff = std::mem::replace(&mut self.passes.skips_backoff, is_stale);
+        if is_stale {
             self.passes.due = Some(now + self.passes.backoff.next_delay(&mut env.rng).min(MAX_STALE_DELAY));
             return Step::None;
         }
@@ -127,7 +134,7 @@ impl Control {
         // Only the first replacement resets the backoff: a backend may give expired passes for ever.
         if self.passes.accepted_until.take().is_some() {
             self.retry_now(now);
-        } else if was_stale
+        } else if skips_backoff
             && self.servers.is_any_free(now)
             && let State::Waiting { until, .. } = &mut self.state
         {
@@ -152,7 +159,7 @@ impl Control {
         self.passes.accepted_until = Some(now + rest);
         self.passes.due = Some(now + renewal_delay(env, rest).max(MIN_DELAY));
         self.passes.expired = None;
-        self.passes.is_stale = false;
+        self.passes.skips_backoff = false;
         self.passes.backoff.reset();
     }
 

@@ -72,7 +72,7 @@ impl Control {
         }
         if env.pass.is_some() && self.needs_other_pass(&refusal) {
             if refusal.code == Code::PassExpired {
-                self.passes.expired.clone_from(&env.pass);
+                self.passes.note_expired(env);
             }
             self.withdraw_pass();
             self.fetch_pass(env);

@@ -130,6 +130,17 @@ fn the_replacement_for_an_expired_pass_is_used_without_waiting_for_the_backoff()
 }
 
 #[test]
+fn a_pass_that_expired_before_it_was_presented_costs_no_backoff() {
+    let mut rig = with_pass();
+    rig.open();
+    rig.tell(ServerMessage::Rejected(Refusal::new(Code::PassExpired)));
+
+    rig.input(Input::Pass(Some(pass("second"))));
+    rig.advance(MS);
+    assert_eq!(rig.open().pass, Some(pass("second")));
+}
+
+#[test]
 fn an_earlier_server_has_neither_passes_nor_rooms() {
     let mut rig = with_pass();
     rig.revision = 3;
