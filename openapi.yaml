@@ -16881,11 +16881,11 @@ components:
         title: Internal Server Error
         type: /problems/internal
     invalid:
-      summary: see the error detail for the field and its allowed values
+      summary: correct the reported value and try again
       value:
         code: invalid
         detail: a description of the specific error
-        hint: see the error detail for the field and its allowed values
+        hint: correct the reported value and try again
         status: 422
         title: Unprocessable Entity
         type: /problems/invalid

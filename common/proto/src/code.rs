@@ -251,7 +251,8 @@ codes! {
          from; approve it with `meetpoint seeds approve NAME`";
     /// The cluster has no node with the given name or ID.
     UnknownPeer = "unknown_peer",
-        "the cluster has no node with this name or ID; run `meetpoint nodes` to list the nodes";
+        "the cluster has no node with this name or ID, or the access rules hide it; run `meetpoint nodes` \
+         to list the nodes";
     /// The node tried to connect to itself.
     SelfConnect = "self_connect", "a node cannot connect to itself; specify the name or ID of another node";
     /// The peer is registered, but is currently offline.

@@ -756,7 +756,7 @@ problems! {
             "A number is out of range.",
             "A name contains characters that are not allowed.",
         ],
-        hint: "see the error detail for the field and its allowed values",
+        hint: "correct the reported value and try again",
     }
     UpgradeRequired = UPGRADE_REQUIRED, "upgrade_required" {
         meaning: "This endpoint requires a WebSocket upgrade.",

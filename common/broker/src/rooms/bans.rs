@@ -36,8 +36,8 @@ impl Broker {
         }
     }
 
-    /// Lists the bans that reject a pass, with the room and the error for each. A closed room is
-    /// only included if the pass lists it.
+    /// Lists the bans that reject a pass, with the room, the cutoff time and the error for each. A
+    /// closed room is only included if the pass lists it.
     pub fn bans_against<'a>(
         &'a self,
         now_unix_s: u64,
@@ -45,7 +45,7 @@ impl Broker {
         node: NodeId,
         owner: Option<&'a str>,
         pass: &'a PassTerms,
-    ) -> impl Iterator<Item = (&'a str, Refusal)> {
+    ) -> impl Iterator<Item = (&'a str, u64, Refusal)> {
         let bans = self.clusters.get(name).into_iter().flat_map(|cluster| &cluster.access.room_bans);
 
         bans.filter(move |(_, ban)| ban.rejects(now_unix_s, Some(pass))).filter_map(move |(key, ban)| {
@@ -55,7 +55,7 @@ impl Broker {
                 BanTarget::Owner(banned) if owner == Some(banned.as_str()) => Code::AccessDenied,
                 _ => return None,
             };
-            Some((key.room.as_str(), ban.refusal(now_unix_s, code, Some(pass))))
+            Some((key.room.as_str(), ban.cutoff_unix_s, ban.refusal(now_unix_s, code, Some(pass))))
         })
     }
 

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 
 use meetpoint_broker::{AdmitRequest, ConnId};
 use meetpoint_proto::wire::Profile;
-use meetpoint_proto::{Code, NodeId, NodeName, PresenceId};
+use meetpoint_proto::{NodeId, NodeName, PresenceId};
 
 use super::claims::bad;
 use super::derived_name;
@@ -98,13 +98,13 @@ impl Service {
             let owner = attributes.owner.as_deref();
             let bans = broker.bans_against(now.unsigned() / 1000, &cluster, node, owner, &pass.terms);
             let mut by_room = BTreeMap::new();
-            for (room, refusal) in bans.take(MAX_REPORTED_BANS) {
-                // A removal also bans the owner, which is the less specific explanation.
-                if refusal.code != Code::AccessDenied || !by_room.contains_key(room) {
-                    by_room.insert(room, format!("cannot enter room {room:?}: {}", refusal.hint));
+            for (room, cutoff, refusal) in bans.take(MAX_REPORTED_BANS) {
+                // A new pass has to be later than every ban, so report the latest one.
+                if by_room.get(room).is_none_or(|(latest, _)| cutoff > *latest) {
+                    by_room.insert(room, (cutoff, format!("cannot enter room {room:?}: {}", refusal.hint)));
                 }
             }
-            by_room.into_values().collect()
+            by_room.into_values().map(|(_, warning)| warning).collect()
         });
         warnings.await.map_err(|_| StoreError::Closed)
     }
