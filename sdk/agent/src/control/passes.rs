@@ -131,7 +131,8 @@ impl Control {
         }
 
         env.pass = Some(pass);
-        // Only the first replacement resets the backoff: a backend may give expired passes for ever.
+        // Only the first replacement resets the backoff: a backend may give expired passes for
+        // ever.
         if self.passes.accepted_until.take().is_some() {
             self.retry_now(now);
         } else if skips_backoff
@@ -170,8 +171,13 @@ impl Control {
 
     /// Whether another pass may help. One that was valid turns bad when its issuer replaces a key.
     pub(super) fn needs_other_pass(&self, refusal: &Refusal) -> bool {
-        let may_recover = self.passes.accepted_until.is_some() || refusal.retry_after_ms.is_some();
-        refusal.code == Code::PassExpired || (refusal.code == Code::BadPass && may_recover)
+        let was_accepted = self.passes.accepted_until.is_some();
+        match refusal.code {
+            Code::PassExpired => true,
+            Code::BadPass => was_accepted || refusal.retry_after_ms.is_some(),
+            Code::KeysUnavailable => was_accepted,
+            _ => false,
+        }
     }
 }
 

@@ -95,7 +95,9 @@ fn a_short_pass_is_replaced_in_time_although_the_backend_is_slow_and_fails() {
 
 #[test]
 fn only_a_fresh_bad_pass_ends_the_node() {
-    for (code, expected) in [(Code::BadPass, Some(Code::BadPass)), (Code::PassExpired, None)] {
+    for (code, expected) in
+        [(Code::BadPass, Some(Code::BadPass)), (Code::PassExpired, None), (Code::KeysUnavailable, None)]
+    {
         let mut rig = with_pass();
         rig.join();
         rig.tell(ServerMessage::Closing(Refusal::new(code)));
