@@ -1,5 +1,5 @@
-//! Platform-specific helpers for directories, the hostname, resource limits, the current executable,
-//! the shell and signals.
+//! Platform-specific helpers for directories, the hostname, resource limits, the current
+//! executable, the shell and signals.
 
 pub(crate) mod config_dir;
 pub(crate) mod hostname;

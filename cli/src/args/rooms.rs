@@ -31,7 +31,7 @@ pub(crate) enum RoomsCommand {
         /// Name of the room.
         #[arg(allow_hyphen_values = true)]
         room: String,
-        /// ID of the node, or its name if it is in the room.
+        /// ID or name of the node.
         member: String,
         /// Reason to report to the member's application.
         #[arg(long, value_name = "TEXT")]

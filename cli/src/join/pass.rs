@@ -1,7 +1,8 @@
 //! Supplies a node with passes (JWTs) from `--pass-file` or `--pass-command`.
 //!
 //! An interactive login takes longer than the SDK waits for its callback. The first pass is
-//! therefore fetched before the node starts, and each renewal runs in a task that outlives the call.
+//! therefore fetched before the node starts, and each renewal runs in a task that outlives the
+//! call.
 
 use std::future::ready;
 use std::path::{Path, PathBuf};

@@ -43,8 +43,8 @@ use crate::{Broker, millis};
 /// The retry delay for a node that is awaiting approval.
 const APPROVAL_RETRY_MS: u64 = 5_000;
 
-/// The retry delay while an issuer's keys are unavailable. With exponential backoff, a starting node
-/// could time out without trying again after the keys have arrived.
+/// The retry delay while an issuer's keys are unavailable. With exponential backoff, a starting
+/// node could time out without trying again after the keys have arrived.
 const KEYS_RETRY_MS: u64 = 3_000;
 
 impl Broker {

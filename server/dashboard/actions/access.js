@@ -57,7 +57,8 @@ export function removeRules(store) {
 }
 
 /**
- * Returns the settings to save. An existing issuer keeps its owner prefix and claim mapping by default.
+ * Returns the settings to save. An existing issuer keeps its owner prefix and claim mapping by
+ * default.
  * @type {(fields: Fields, previous?: Record<string, any>) => Fields}
  */
 function issuerSettings({ issuer, audience, prefix, claim }, previous = {}) {

@@ -18,7 +18,8 @@ const reasonField = () => field('reason', 'Reason', {
 });
 
 /**
- * The name is sent in the query, because browsers and proxies rewrite `.`, `..` and `%2F` in a path.
+ * The name is sent in the query, because browsers and proxies rewrite `.`, `..` and `%2F` in a
+ * path.
  * @type {(store: Store, room: string, suffix?: string, reason?: string) => string}
  */
 export function roomPath(store, room, suffix = '', reason = '') {

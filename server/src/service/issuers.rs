@@ -53,7 +53,8 @@ impl Service {
         self.cache.access.issuers()
     }
 
-    /// Warns about clusters that have an issuer but no rules, or an issuer with a failing key fetch.
+    /// Warns about clusters that have an issuer but no rules, or an issuer with a failing key
+    /// fetch.
     pub(crate) fn issuer_warnings(&self) -> Vec<Warning> {
         let issuers = self.issuers();
         let mut warnings = Vec::new();

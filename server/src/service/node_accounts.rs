@@ -1,9 +1,9 @@
 //! Charges the relay traffic of nodes to their owners, and applies the owners' daily quotas.
 //!
 //! A relay only knows a node by its session, because TURN usernames are sent in cleartext and an
-//! owner is often an email address. The leader translates in both directions. It adds each session's
-//! bytes to the *account* `CLUSTER/OWNER`, and stores a restriction for each session of an exhausted
-//! account. Followers and seeds receive these like any other restriction.
+//! owner is often an email address. The leader translates in both directions. It adds each
+//! session's bytes to the *account* `CLUSTER/OWNER`, and stores a restriction for each session of
+//! an exhausted account. Followers and seeds receive these like any other restriction.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

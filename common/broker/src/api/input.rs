@@ -360,7 +360,8 @@ pub enum Input {
     PassesFound {
         /// The member's connection.
         conn: ConnId,
-        /// Each requested peer, and the Unix time in seconds at which its access expires, if it does.
+        /// Each requested peer, and the Unix time in seconds at which its access expires, if it
+        /// does.
         expiries: Vec<(NodeId, Option<u64>)>,
     },
     /// Precedes [`Input::Refused`] if the name in a node's pass is taken.

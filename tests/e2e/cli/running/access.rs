@@ -42,7 +42,8 @@ impl Operator {
         String::from_utf8_lossy(&output.stderr).into_owned()
     }
 
-    /// Checks a command's exit code and a part of its output. Returns the output, with single spaces.
+    /// Checks a command's exit code and a part of its output. Returns the output, with single
+    /// spaces.
     #[track_caller]
     fn run(&self, line: &str, code: i32, part: &str) -> String {
         let output = self.output(line);
