@@ -181,8 +181,9 @@ mod tests {
         fn check(command: &Command) {
             for arg in command.get_arguments() {
                 let Some(long) = arg.get_long() else { continue };
-                let by_name =
-                    ["token", "secret", "password", "invitation"].iter().any(|word| long.ends_with(word));
+                let by_name = ["token", "secret", "password", "invitation", "pass-command"]
+                    .iter()
+                    .any(|word| long.ends_with(word));
                 let is_url = arg.get_value_names().is_some_and(|names| names[0] == "URL");
                 let is_receiver = long.starts_with("notify-") && is_url;
                 assert_eq!(is_secret(arg), by_name || is_receiver, "{} --{long}", command.get_name());

@@ -190,7 +190,17 @@ async fn meet(server: &Running) {
     }
 }
 
-/// A node that waits, is approved, joins and is renamed.
+/// Lets a node enter a room, and closes that room.
+async fn enter_and_close_room(server: &Running, node: &mut Control) {
+    let enter = ClientMessage::EnterRoom { room: "game".to_owned(), metadata: BTreeMap::new(), stay: None };
+    node.send(&enter).await;
+    node.until(|message| matches!(message, ServerMessage::Room { .. }).then_some(())).await;
+
+    let closed = call(Method::DELETE, "/v1/clusters/default/rooms/game").admin(server).await;
+    assert_eq!(closed.json()["removed"], 1);
+}
+
+/// A node that waits, is approved, joins, visits a room and is renamed.
 async fn approve_and_rename(server: &Running) {
     let (api, http) = ("/v1/clusters/default", server.info.http);
     let made = call(Method::POST, &format!("{api}/join-tokens"))
@@ -203,6 +213,7 @@ async fn approve_and_rename(server: &Running) {
     let approved = call(Method::POST, &format!("{api}/pending/{}/approve", node.id())).admin(server).await;
     assert_eq!(approved.status.as_u16(), 204);
     let mut control = node.joins(http).await;
+    enter_and_close_room(server, &mut control).await;
     let rename = call(Method::PATCH, &format!("{api}/nodes/{}", node.id())).json(&json!({ "name": "work" }));
     assert_eq!(rename.admin(server).await.status.as_u16(), 200);
     control.until(|message| matches!(message, ServerMessage::Closing(_)).then_some(())).await;

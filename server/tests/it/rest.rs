@@ -89,7 +89,10 @@ async fn all_but_the_public_operations_want_a_token() {
         let reply = with(&server.admin_token()).send(server.info.http).await;
         assert!(![401, 403].contains(&reply.status.as_u16()), "{method} {path}");
         let reply = with(&server.viewer_token()).send(server.info.http).await;
-        let is_read = method == Method::GET || path == "/v1/events/tickets" || path.contains("/sync/");
+        let is_read = method == Method::GET
+            || path == "/v1/events/tickets"
+            || path.ends_with("/passes/check")
+            || path.contains("/sync/");
         let has_payloads = path.contains("/logs/")
             && ["/entries", "/socket", "/dead-letters", "/aside"].iter().any(|end| path.ends_with(end));
         if is_read && !has_payloads && path != "/v1/notifications" {

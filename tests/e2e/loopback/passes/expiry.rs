@@ -12,11 +12,12 @@ use tokio::time::timeout;
 use super::serve;
 use crate::common::nodes::{connect, echo, soon, user};
 
-const FIRST_LIFETIME: Duration = Duration::from_secs(10);
+const FIRST_LIFETIME: Duration = Duration::from_secs(20);
 
 /// Bob's connections to two peers whose backend has stopped issuing passes.
 pub(crate) struct SignedOutPeers {
-    _nodes: [Node; 3],
+    bob: Node,
+    _peers: [Node; 2],
     expiring: [Connection; 2],
     renewed: [Connection; 2],
 }
@@ -39,7 +40,7 @@ impl SignedOutPeers {
 
         lifetimes.send_replace([FIRST_LIFETIME, HOUR]);
         timeout(FIRST_LIFETIME, renewed[0].closed()).await.expect_err("the pass is renewed");
-        Self { _nodes: [bob, phone, laptop], expiring, renewed }
+        Self { bob, _peers: [phone, laptop], expiring, renewed }
     }
 
     pub(crate) async fn expect_only_the_expired_one_to_close(self) {
@@ -53,8 +54,10 @@ async fn a_pass_expires_after_a_restart_unless_it_was_renewed() {
     let (data, mut server) = serve();
     let peers = SignedOutPeers::connect(&server, user(&server, "bob")).await;
 
+    // Only Bob learns the server's new port, so his peers cannot return.
     server.process.terminate().expect("a clean exit");
-    let _server = Server::on_loopback_at(server.http.port(), data.path(), &[]);
+    let server = Server::on_loopback(data.path(), &[]);
+    peers.bob.add_server(server.url()).await;
 
     peers.expect_only_the_expired_one_to_close().await;
 }
