@@ -5,7 +5,7 @@
 //!
 //! This module is public only so that `meetpoint-cluster` can use it.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use web_time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Smallest difference between the clocks that counts. A smaller one has no effect: certificates are accepted five
 /// minutes before they begin.

@@ -10,11 +10,11 @@ mod span;
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::time::{Duration, SystemTime};
 
 use meetpoint_proto::NodeId;
 use parking_lot::Mutex;
 pub use span::{Span, resume};
+use web_time::{Duration, SystemTime};
 
 /// Traced introductions that wait for the peer's connection.
 const MAX_INTRODUCTIONS: usize = 256;

@@ -7,9 +7,9 @@
 //! self-reported (and unverified) NAT behavior.
 
 use std::fmt::Write;
-use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
+use web_time::{Duration, Instant};
 
 use crate::network::{Allocator, Filtering, Mapping, NatBehavior, NetworkClass};
 

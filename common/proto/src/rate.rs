@@ -4,7 +4,7 @@
 //! limits, the caller must keep its own bounded table of limiters, since the right eviction policy
 //! depends on the use case.
 
-use std::time::{Duration, Instant};
+use web_time::{Duration, Instant};
 
 /// A token bucket: `burst` events pass at once, then one in each `interval`. Excess events are dropped and counted, or delayed.
 #[derive(Debug, Clone)]

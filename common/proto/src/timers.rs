@@ -3,7 +3,8 @@
 //! The state machines use it to implement `poll_timeout` without scanning their entire state.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
+
+use web_time::Instant;
 
 /// At most one deadline for each key.
 #[derive(Debug)]

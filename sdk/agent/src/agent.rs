@@ -37,7 +37,6 @@ mod sites;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::secret::channel::ChannelBinding;
@@ -46,6 +45,7 @@ use meetpoint_proto::wire::{
 };
 use meetpoint_proto::{Capability, NodeId, NodeName, Timers, addr};
 use meetpoint_stun::is_channel_data;
+use web_time::{Duration, Instant};
 
 use crate::api::{Base, CandidatePair, Config, Event, Input, Output, ServerRank, Socket, StreamId};
 use crate::backoff::Backoff;

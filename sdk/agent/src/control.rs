@@ -12,7 +12,6 @@
 //! servers. It stops if every server rejects it in the same round of attempts.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
 use meetpoint_proto::id::ResumeToken;
@@ -23,6 +22,7 @@ use meetpoint_proto::wire::{
 };
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, NatBehavior, PublicKey};
 use rand_chacha::rand_core::Rng;
+use web_time::{Duration, Instant};
 
 use crate::api::{Ended, Event, Output, ServerRank};
 use crate::backoff::{Backoff, scale};

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::ClusterNetwork;
 use meetpoint_proto::id::InstanceId;
@@ -11,6 +10,7 @@ use meetpoint_proto::rules::UNSOLICITED_MS;
 use meetpoint_proto::wire::{ClientMessage, Pass};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
+use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, Config, Event, Output, Socket, StreamId};
 use crate::counters::Counters;

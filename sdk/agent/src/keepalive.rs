@@ -8,7 +8,7 @@
 //! idle periods, the interval is assumed to be too long and is shortened. A single loss is ignored,
 //! because the NAT may simply have restarted.
 
-use std::time::{Duration, Instant};
+use web_time::{Duration, Instant};
 
 /// The shortest interval: RFC 8445, section 11 calls it Tr and allows none below.
 const MIN_INTERVAL: Duration = Duration::from_secs(15);

@@ -16,12 +16,12 @@
 mod decisions;
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::{
     ClientMessage, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState, MAX_LEASE_REQUESTS, Refusal,
 };
 use meetpoint_proto::{Code, LeaseName, Timers};
+use web_time::{Duration, Instant};
 
 use crate::api::{LeaseNews, LeaseWish, Output};
 use crate::env::{Env, millis};

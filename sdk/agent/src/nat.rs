@@ -21,12 +21,12 @@ mod observer;
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::wire::{MAX_MAPPED_CANDIDATES, StunServer};
 use meetpoint_proto::{Allocator, Mapping, NatBehavior};
+use web_time::{Duration, Instant};
 
 use crate::api::Output;
 use crate::env::{Env, whole_seconds};

@@ -1,10 +1,10 @@
 //! Standalone NAT behavior discovery, for tools that inspect a network without joining a cluster.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Instant;
 
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{NatBehavior, addr};
+use web_time::Instant;
 
 use crate::api::{Config, Event, Interface, Output};
 use crate::env::Env;

@@ -58,11 +58,11 @@ mod validation;
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::wire::{Candidate, PortWindow, TicketOutcome};
 use meetpoint_proto::{NatBehavior, NodeId, TicketId};
+use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, BackoffConfig, Base, CandidatePair, DataLoss, Path, PathKind};
 use crate::backoff::Backoff;

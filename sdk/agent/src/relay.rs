@@ -42,11 +42,11 @@ mod survey;
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::explain::RelayLimit;
 use meetpoint_proto::wire::{StunAccess, StunServer, relay_key};
 use meetpoint_proto::{Mapping, addr};
+use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, Base, CandidatePair, Channel, Output, Socket};
 use crate::env::Env;

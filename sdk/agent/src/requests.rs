@@ -5,11 +5,11 @@
 //! Requests survive the loss of the control connection and are resent after the node rejoins.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use meetpoint_proto::name::means_node;
 use meetpoint_proto::wire::ClientMessage;
 use meetpoint_proto::{Certificate, NodeId, NodeName, TicketId};
+use web_time::Instant;
 
 /// Requests at once: more than any application waits for, and a bound on what it can pile up.
 pub(crate) const MAX_REQUESTS: usize = 1_024;

@@ -5,13 +5,13 @@
 //! occurred while the node was disconnected.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::{
     ClientMessage, MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, ROOM_RETURN_TIMEOUT, Refusal, RoomMember,
     RoomReceipt, RoomStay, RoomUpdate,
 };
 use meetpoint_proto::{Code, NodeId, NodeName};
+use web_time::{Duration, Instant};
 
 use crate::api::{Output, RoomNews};
 use crate::env::Env;

@@ -6,7 +6,7 @@
 //! insertion and removal take linear time. Tables that grow with the size of the cluster use
 //! `BTreeMap`.
 
-use std::time::Instant;
+use web_time::Instant;
 
 /// A map in a vector that is sorted by key. The methods are those of `BTreeMap`.
 #[derive(Debug, Clone, PartialEq, Eq)]

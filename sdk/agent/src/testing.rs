@@ -1,8 +1,7 @@
 //! Helpers for unit tests.
 
-use std::time::Instant;
-
 use ed25519_dalek::SigningKey;
+use web_time::Instant;
 
 use crate::api::{BackoffConfig, Config};
 use crate::env::Env;

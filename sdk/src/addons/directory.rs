@@ -174,7 +174,7 @@ impl Directory {
             let opened = Journal::open(path);
             let (file, notes) =
                 opened.map_err(|source| DirectoryError::File { path: path.clone(), source })?;
-            notes.into_iter().for_each(|note| queue.restore(std::time::Instant::now(), note));
+            notes.into_iter().for_each(|note| queue.restore(web_time::Instant::now(), note));
             journal = Some(file);
         }
         Ok(Self::start(node, settings, queue, journal))

@@ -3,10 +3,10 @@
 //! [`Node::explain`]: crate::Node::explain
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Instant;
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::explain::{Attempt, Outcome};
+use web_time::Instant;
 
 use crate::clock::millis;
 

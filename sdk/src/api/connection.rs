@@ -1,7 +1,6 @@
 //! QUIC connections to peers.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint_proto::NodeId;
@@ -10,6 +9,7 @@ use meetpoint_proto::explain::{RateLimited, RelayLimit};
 use quinn::{ConnectionError, RecvStream, SendDatagramError, SendStream};
 use tokio::sync::watch;
 use tokio_util::sync::DropGuard;
+use web_time::{Duration, Instant};
 
 use super::lifetime::State;
 use super::path_info::PathInfo;

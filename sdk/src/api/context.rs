@@ -1,9 +1,8 @@
 //! The parts of a node that add-on clients need.
 
-use std::time::Instant;
-
 use meetpoint_proto::ClusterName;
 use tokio_util::sync::CancellationToken;
+use web_time::Instant;
 
 use super::dialer::Dialer;
 use crate::key::NodeKey;

@@ -3,7 +3,6 @@
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::Outcome;
@@ -13,6 +12,7 @@ use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
+use web_time::{Duration, Instant};
 
 use super::command::{Command, HeadStart};
 use super::connect_error::{ConnectError, WaitingFor};

@@ -5,7 +5,6 @@ mod roster;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
 
 use meetpoint_agent::RoomNews;
 use meetpoint_proto::NodeId;
@@ -15,6 +14,7 @@ use meetpoint_proto::wire::{Profile, ProfileError, Refusal};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::mpsc;
+use web_time::Instant;
 
 use super::command::Command;
 use super::dialer::Dialer;

@@ -2,11 +2,11 @@
 //! and leaving rooms.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use meetpoint_agent::{Input, RoomNews};
 use meetpoint_proto::MembershipCertificate;
 use meetpoint_proto::wire::MAX_ROOMS_PER_NODE;
+use web_time::{Duration, Instant};
 
 use super::Driver;
 use crate::api::pass;

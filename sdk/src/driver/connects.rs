@@ -10,10 +10,10 @@
 //! keys at a time.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NodeId, Timers};
+use web_time::{Duration, Instant};
 
 use crate::api::command::ConnectReply;
 

@@ -1,10 +1,9 @@
 //! Lets QUIC handshakes begin before their path is verified, where the agent allows it.
 
-use std::time::Instant;
-
 use meetpoint_agent::CandidatePair;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::name::means_node;
+use web_time::Instant;
 
 use super::Driver;
 use crate::api::command::HeadStart;

@@ -5,9 +5,9 @@
 //! introduce the two nodes again, which is a rate-limited request.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::{NodeId, Timers};
+use web_time::{Duration, Instant};
 
 use crate::api::shared::Unused;
 

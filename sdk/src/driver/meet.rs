@@ -7,13 +7,13 @@
 //! protocols ([`crate::quic`]).
 
 use std::collections::HashMap;
-use std::time::Instant;
 
 use meetpoint_agent::Input;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::meet::{ALPN, GuestMessage};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
+use web_time::Instant;
 
 use super::Driver;
 use crate::api::path_info::PathKind;

@@ -3,12 +3,12 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
 
 use meetpoint_agent::{Base, CandidatePair, Ended, Input, Output, Socket, StreamId, StreamTransport};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::explain::RateLimited;
 use meetpoint_proto::wire::{ClientMessage, Refusal};
+use web_time::Instant;
 
 use super::probe::{Probe, ProbeDatagram};
 use super::relay_stream;

@@ -5,7 +5,6 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use meetpoint_agent::{StreamId, StreamTransport};
@@ -14,6 +13,7 @@ use meetpoint_stun::frame::frame_len;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
+use web_time::{Duration, Instant};
 
 use crate::server::relay_route::RelayRoute;
 use crate::socket::mux::Mux;

@@ -1,12 +1,12 @@
 //! Discovers the behavior of this machine's NAT without joining a cluster.
 
 use std::io;
-use std::time::Instant;
 
 use meetpoint_agent::{BackoffConfig, Config, NatCheck, NatCheckStep};
 use meetpoint_proto::NatBehavior;
 use meetpoint_proto::wire::{Profile, StunServer};
 use tokio::time::sleep_until;
+use web_time::Instant;
 
 use super::egress::{Egress, fresh_socket};
 use super::interfaces;

@@ -4,11 +4,10 @@
 //! The server builds its explanation (`meetpoint explain`) with the same function, but it always
 //! knows about both NATs. A node only learns about a peer's NAT once the two have been introduced.
 
-use std::time::Instant;
-
 use meetpoint_io::dial::Gate as _;
 use meetpoint_proto::NatBehavior;
 use meetpoint_proto::explain::{CurrentPath, Evidence, Party, sentence};
+use web_time::Instant;
 
 use super::Node;
 use crate::api::peer_ref::PeerRef;

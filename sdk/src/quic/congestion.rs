@@ -26,12 +26,12 @@ mod stale_rtt;
 use std::any::Any;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
 use quinn::congestion::{Controller, ControllerFactory, ControllerMetrics, CubicConfig};
 use quinn::{Connection, VarInt};
 use quinn_proto::RttEstimator;
 use tokio::sync::{Notify, watch};
+use web_time::Instant;
 
 use crate::socket::jumbo::BASE_PACKET_LEN;
 pub(crate) use delivery::Delivery;

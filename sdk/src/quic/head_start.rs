@@ -4,11 +4,11 @@
 //! deliver the response. The handshake therefore cannot complete on an unverified path.
 
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
 use parking_lot::Mutex;
 use quinn::Connecting;
+use web_time::{Duration, Instant};
 
 use super::{Liveness, Quic, SERVER_NAME};
 use crate::socket::paths::SyntheticAddr;

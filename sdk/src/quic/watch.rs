@@ -14,11 +14,11 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
 use quinn::Connection;
 use tokio::time::{sleep, timeout};
+use web_time::{Duration, Instant};
 
 use super::congestion::Signals;
 use super::datagrams::nudge;

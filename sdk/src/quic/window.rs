@@ -15,11 +15,11 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quinn::{Connection, VarInt};
 use tokio::time::{sleep, timeout};
+use web_time::{Duration, Instant};
 
 use super::KEEP_ALIVE;
 use super::budget::{INITIAL_WINDOW, Priority, Reservation};

@@ -17,13 +17,13 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
 
 use futures_util::future::{AbortHandle, abortable};
 use quinn::udp::{EcnCodepoint, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 use tokio::sync::Notify;
 use tokio::time::{Sleep, sleep_until};
+use web_time::{Duration, Instant};
 
 use super::last_packet;
 use crate::tasks::Runtimes;

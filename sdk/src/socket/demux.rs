@@ -9,12 +9,12 @@
 //! segment at a time.
 
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use meetpoint_agent::Socket;
 use meetpoint_proto::stun::is_stun;
 use meetpoint_stun::{CHANNEL_HEADER_LEN, read_channel_data};
 use quinn::udp::RecvMeta;
+use web_time::Instant;
 
 use super::forward::is_forwarded;
 use super::paths::SyntheticAddr;

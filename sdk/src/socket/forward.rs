@@ -10,11 +10,11 @@
 //! cannot read it.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::{Duration, Instant};
 
 use meetpoint_agent::TAIL_LEN;
 use meetpoint_proto::rate::FixedWindow;
 use parking_lot::Mutex;
+use web_time::{Duration, Instant};
 
 use super::paths::SyntheticAddr;
 

@@ -25,7 +25,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
-use std::time::Instant;
 
 use meetpoint_agent::{Channel, Socket as Base, StreamId};
 use meetpoint_proto::stun::is_stun;
@@ -36,6 +35,7 @@ use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
 use socket2::SockRef;
 use tokio::sync::mpsc;
+use web_time::Instant;
 
 use super::batch::{self, BatchSocket};
 use super::demux::{self, StunDatagram, Tally};

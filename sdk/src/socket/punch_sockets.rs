@@ -12,7 +12,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
 use meetpoint_agent::Socket;
 use meetpoint_proto::{addr, stun};
@@ -22,6 +21,7 @@ use socket2::SockRef;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use web_time::Instant;
 
 use super::demux::StunDatagram;
 use crate::network::egress::{Egress, fresh_socket};

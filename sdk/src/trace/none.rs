@@ -2,7 +2,8 @@
 #![allow(clippy::unused_self, reason = "mirrors the real implementation")]
 
 use std::fmt::Display;
-use std::time::SystemTime;
+
+use web_time::SystemTime;
 
 /// A span that is never recorded.
 #[derive(Debug)]

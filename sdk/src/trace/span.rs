@@ -1,12 +1,12 @@
 //! The span implementation that is used when the `opentelemetry` feature is enabled.
 
 use std::fmt::Display;
-use std::time::SystemTime;
 
 use meetpoint_proto::trace::{parent, traceparent};
 use opentelemetry::context::{FutureExt as _, WithContext};
 use opentelemetry::trace::{Span as _, SpanBuilder, SpanKind, Status, TraceContextExt as _};
 use opentelemetry::{Context, KeyValue, global};
+use web_time::SystemTime;
 
 /// A span that ends when it is dropped. It is empty if the application has not set up tracing.
 #[derive(Debug)]

@@ -4,13 +4,12 @@
 //! A *permit* is the set of permissions that the access rules grant between this node and one peer.
 //! The agent only tracks permits; the driver enforces them on each connection.
 
-use std::time::Instant;
-
 use meetpoint_proto::access::{Attributes, Permit};
 use meetpoint_proto::wire::{
     ClientMessage, Introduction, PEERS_PER_MESSAGE, Refusal, TAKES_PERMITS, TAKES_RESUMPTION,
 };
 use meetpoint_proto::{Code, NodeId};
+use web_time::Instant;
 
 use super::Agent;
 use crate::api::Output;

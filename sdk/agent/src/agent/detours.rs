@@ -1,9 +1,8 @@
 //! Chooses which peers can act as intermediate hops, forwarding this node's datagrams to other
 //! peers.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::NodeId;
+use web_time::{Duration, Instant};
 
 use super::{Agent, Timer};
 use crate::path::Input;

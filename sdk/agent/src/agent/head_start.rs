@@ -1,8 +1,7 @@
 //! Decides when a QUIC handshake may begin on a pair that is not verified yet.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::{NodeId, addr};
+use web_time::{Duration, Instant};
 
 use super::Agent;
 use crate::api::{Base, CandidatePair, Output};

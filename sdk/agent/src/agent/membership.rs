@@ -6,10 +6,10 @@
 //! node's candidates: the addresses where peers may be able to reach it.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Instant;
 
 use meetpoint_proto::wire::{ClientMessage, IGNORES_NEW_TYPES, Refusal, Renewal, Resumption, StunAccess};
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, addr};
+use web_time::Instant;
 
 use super::Agent;
 use super::sites::{RelayList, Sites};

@@ -1,8 +1,7 @@
 //! Reports this node's services to the server, where the operator can view them.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::wire::{ClientMessage, Offer};
+use web_time::{Duration, Instant};
 
 use super::{Agent, Timer};
 

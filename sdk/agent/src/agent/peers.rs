@@ -10,7 +10,6 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::certificate::CertificateError;
@@ -20,6 +19,7 @@ use meetpoint_proto::wire::{
     RevocationText, TicketOutcome,
 };
 use meetpoint_proto::{Capability, Certificate, Code, NodeId, NodeName, Revocation, TicketId, addr};
+use web_time::{Duration, Instant};
 
 use super::{Agent, Timer};
 use crate::api::{Base, CandidatePair, Event, Output, PathKind, Socket};

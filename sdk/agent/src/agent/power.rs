@@ -10,10 +10,10 @@
 //! expired address.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::{ClientMessage, ServerMessage, StunAccess, TAKES_DORMANCY};
 use meetpoint_proto::{Mapping, NodeId};
+use web_time::{Duration, Instant};
 
 use super::{Agent, Timer};
 use crate::api::{Event, Power};

@@ -4,11 +4,10 @@
 //! the server, which uses it to explain the path and forwards it to the peer. The reports are
 //! unverified and purely informational.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::NodeId;
 use meetpoint_proto::explain::RelayLimit;
 use meetpoint_proto::wire::ClientMessage;
+use web_time::{Duration, Instant};
 
 use super::Agent;
 use crate::api::{CandidatePair, Output, PathKind};

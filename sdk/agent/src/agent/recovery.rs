@@ -1,9 +1,8 @@
 //! Restores paths to peers after an outage, and looks for better paths when the node gets a new IP
 //! address.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::NodeId;
+use web_time::{Duration, Instant};
 
 use super::peers::MAX_PEERS;
 use super::{Agent, Timer};

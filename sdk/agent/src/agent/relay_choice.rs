@@ -1,9 +1,9 @@
 //! Schedules relay latency measurements and reports the results to help the server choose a relay.
 
 use std::net::IpAddr;
-use std::time::Instant;
 
 use meetpoint_proto::wire::{ClientMessage, MAX_OTHER_SITES, MAX_RELAYS, StunAccess, TAKES_RELAY_CHOICE};
+use web_time::Instant;
 
 use super::Agent;
 use super::sites::{RelayList, Sites};

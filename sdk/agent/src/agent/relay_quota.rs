@@ -3,10 +3,9 @@
 //! The relays reject the node's own allocations in any case. The server's notice lets the node
 //! explain the failure, avoid spending its peers' quotas, and recover without waiting for a retry.
 
-use std::time::Instant;
-
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NodeId};
+use web_time::Instant;
 
 use super::Agent;
 use crate::api::{CandidatePair, Output};

@@ -5,9 +5,9 @@
 //! to the paths. It also dispatches the connectivity checks that arrive through an allocation.
 
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use meetpoint_proto::{Mapping, NodeId};
+use web_time::Instant;
 
 use super::{Agent, Peer};
 use crate::api::{CandidatePair, Output, Socket, StreamId};

@@ -11,7 +11,6 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::meet::{
@@ -22,6 +21,7 @@ use meetpoint_proto::wire::{Candidate, CandidateKind, CertificateText, Introduct
 use meetpoint_proto::{
     ClusterName, EffectiveNetwork, Evidence, NetworkClass, NodeId, PublicKey, Signature, TicketId,
 };
+use web_time::{Duration, Instant};
 
 use super::{Agent, Peer, Timer};
 use crate::api::Output;

@@ -3,10 +3,9 @@
 //!
 //! Requests come from the application, or from the agent itself when it repairs or upgrades a path.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::wire::{ClientMessage, Refusal};
 use meetpoint_proto::{Code, NodeId};
+use web_time::{Duration, Instant};
 
 use super::peers::MAX_PEERS;
 use super::{Agent, Timer};

@@ -9,10 +9,10 @@
 //! supports hairpinning.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
 use meetpoint_proto::wire::{MAX_OTHER_SITES, StunAccess, StunServer};
+use web_time::{Duration, Instant};
 
 use crate::api::UNKNOWN_SERVER_IP;
 use crate::control::WelcomeInfo;

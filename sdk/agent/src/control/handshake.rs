@@ -8,7 +8,6 @@
 //! connection is still opening.
 
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::id::{InstanceId, ResumeToken};
 use meetpoint_proto::join::{Domain, Transcript};
@@ -20,6 +19,7 @@ use meetpoint_proto::wire::{
 use meetpoint_proto::{
     Certificate, ClusterNetwork, ClusterSecret, Code, EffectiveNetwork, NodeId, Nonce, PublicKey,
 };
+use web_time::{Duration, Instant};
 
 use super::{IDLE_TIMEOUT_RANGE, WelcomeInfo, passes};
 use crate::api::UNKNOWN_SERVER_IP;

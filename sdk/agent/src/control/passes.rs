@@ -4,10 +4,9 @@
 //! same time as the pass, so the agent schedules the renewal based on the certificate's expiry time
 //! and the server's clock.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::Code;
 use meetpoint_proto::wire::{ClientMessage, Pass, Refusal};
+use web_time::{Duration, Instant};
 
 use super::handshake::MAX_CERTIFICATE_LIFETIME_S;
 use super::presence::renewal_delay;

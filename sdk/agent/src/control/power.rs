@@ -1,6 +1,6 @@
 //! Manages the control connection while the node is dormant or suspended.
 
-use std::time::{Duration, Instant};
+use web_time::{Duration, Instant};
 
 use super::{Control, State, Step};
 use crate::api::{Event, Output};

@@ -3,11 +3,10 @@
 //! This module sends keepalive pings, decides when a silent connection is considered lost, and
 //! renews the membership certificate before it expires.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::PublicKey;
 use meetpoint_proto::wire::{CertificateText, ClientMessage, Renewal, ServerMessage};
 use rand_chacha::rand_core::Rng;
+use web_time::{Duration, Instant};
 
 use super::handshake::{MAX_CERTIFICATE_LIFETIME_S, verify_own_certificate};
 use super::recovery::Outstanding;

@@ -8,9 +8,8 @@
 //!
 //! An idle node sends no additional pings, so it only notices a failure at its next keepalive.
 
-use std::time::{Duration, Instant};
-
 use rand_chacha::rand_core::Rng;
+use web_time::{Duration, Instant};
 
 use super::{Control, State};
 use crate::api::Output;

@@ -2,10 +2,9 @@
 //!
 //! Depending on the error code, the node retries later, tries another server or stops permanently.
 
-use std::time::Instant;
-
 use meetpoint_proto::Code;
 use meetpoint_proto::wire::Refusal;
+use web_time::Instant;
 
 use super::{Control, Step, passes};
 use crate::api::Ended;

@@ -20,11 +20,10 @@
 //! records. An existing session with that server continues, but the node does not reconnect to it.
 //! A withdrawn server's index may be reused for another server.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::id::ResumeToken;
 use meetpoint_proto::srv;
 use rand_chacha::rand_core::Rng;
+use web_time::{Duration, Instant};
 
 use crate::api::{BackoffConfig, ServerRank};
 use crate::backoff::Backoff;

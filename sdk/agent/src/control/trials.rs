@@ -14,7 +14,7 @@
 //! * A ping has gone unanswered for too long. The node fails over to the first server that accepts
 //!   a connection (see [`recovery`](super::recovery)).
 
-use std::time::Instant;
+use web_time::Instant;
 
 use super::presence::Presence;
 use super::{Control, State, Step, Urgency};

@@ -4,13 +4,13 @@
 //! request. This keeps the message count low even at thousands of decisions per second.
 
 use std::collections::VecDeque;
-use std::time::Instant;
 
 use meetpoint_proto::wire::{
     ClientMessage, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState, MAX_DECISIONS_AT_ONCE,
     MAX_FORGOTTEN, Refusal,
 };
 use meetpoint_proto::{Code, LeaseName};
+use web_time::Instant;
 
 use super::{Leases, RETRY_DELAY, Timer, emit};
 use crate::api::LeaseNews;

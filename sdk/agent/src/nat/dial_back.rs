@@ -7,11 +7,11 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::ClientMessage;
+use web_time::{Duration, Instant};
 
 use crate::env::Env;
 use crate::stun::{self, Datagram};

@@ -32,11 +32,11 @@
 //! `None`.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::wire::{ClientMessage, StunServer};
 use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior};
+use web_time::{Duration, Instant};
 
 use super::allocator;
 use crate::api::{Event, Output};

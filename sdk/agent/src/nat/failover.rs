@@ -8,10 +8,10 @@
 //! public one.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
 use meetpoint_proto::wire::StunServer;
+use web_time::{Duration, Instant};
 
 use super::observer::{Disposition, Observer};
 use crate::env::Env;

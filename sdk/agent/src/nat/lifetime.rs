@@ -19,9 +19,9 @@
 //! mimics them by completing two exchanges a few seconds apart before going idle.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::{Filtering, Mapping, NatBehavior};
+use web_time::{Duration, Instant};
 
 use crate::api::Output;
 use crate::env::Env;

@@ -18,9 +18,9 @@
 //! can no longer reach the node at its previous address.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use rand_chacha::rand_core::Rng;
+use web_time::{Duration, Instant};
 
 use crate::backoff::scale;
 use crate::env::Env;

@@ -12,9 +12,8 @@
 //! detects and reports that kind of loss. The path then avoids UDP entirely for a while, because
 //! UDP traffic to the relay would be affected in the same way.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::explain::BlackHole;
+use web_time::{Duration, Instant};
 
 use super::context::{Context, SentCheck};
 use super::{Output, PathAgent, Reason, Timer};

@@ -5,11 +5,11 @@
 //! counted and dropped.
 
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use meetpoint_proto::TicketId;
 use meetpoint_proto::wire::TicketOutcome;
 use rand_chacha::rand_core::Rng;
+use web_time::Instant;
 
 use super::black_hole::PROBE_LEN;
 use super::context::{Context, SentCheck};

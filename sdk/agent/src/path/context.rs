@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::{NodeId, TicketId};
 use rand_chacha::ChaCha20Rng;
+use web_time::{Duration, Instant};
 
 use super::pace::Pacer;
 use super::pairs::Via;

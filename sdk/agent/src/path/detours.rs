@@ -9,9 +9,8 @@
 //! way is called a *detour*. The detour is abandoned as soon as it stops responding or is no longer
 //! faster. Switching back costs nothing, because the selected pair is kept alive throughout.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::NodeId;
+use web_time::{Duration, Instant};
 
 use super::{Output, PathAgent, Timer};
 use crate::api::{Base, CandidatePair, Path};

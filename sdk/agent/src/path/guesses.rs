@@ -10,11 +10,11 @@
 //! the packets.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::PortWindow;
 use meetpoint_proto::{Allocator, NatBehavior};
 use rand_chacha::rand_core::Rng;
+use web_time::{Duration, Instant};
 
 use super::plan::{self, GUESSED_PORTS, Plan};
 use crate::api::{Base, CandidatePair};

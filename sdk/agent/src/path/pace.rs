@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::rate::FixedWindow;
+use web_time::{Duration, Instant};
 
 /// Shortest time between two checks to one address. RFC 8445, section 14.2 has 50 ms between any two of a checklist
 /// by default and allows 5 ms.

@@ -21,9 +21,9 @@ mod standby;
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
+use web_time::{Duration, Instant};
 
 use super::detours::is_worth_switching;
 use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};

@@ -3,10 +3,9 @@
 //! The plan determines which candidates are checked, which node sends first, and which ports are
 //! guessed.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::wire::{Candidate, CandidateKind};
 use meetpoint_proto::{Allocator, NatBehavior, addr};
+use web_time::{Duration, Instant};
 
 use super::context::Context;
 use super::guesses::{Guesses, Setting, guessed_after};

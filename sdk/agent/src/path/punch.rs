@@ -14,7 +14,8 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+
+use web_time::{Duration, Instant};
 
 use super::guesses::{Flow, Guesses};
 use super::plan::Plan;

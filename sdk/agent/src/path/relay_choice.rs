@@ -11,10 +11,10 @@
 //! dropping traffic.
 
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::TicketId;
 use meetpoint_proto::wire::{MAX_RELAYS, RELAYS_PER_PAIR};
+use web_time::{Duration, Instant};
 
 use super::context::Context;
 use super::punch::Punch;

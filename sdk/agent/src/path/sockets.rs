@@ -5,9 +5,9 @@
 //! would.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::{NodeId, TicketId};
+use web_time::{Duration, Instant};
 
 use crate::small::SmallSet;
 

@@ -5,10 +5,10 @@
 //! finishes.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::TicketOutcome;
 use meetpoint_proto::{Filtering, TicketId, addr};
+use web_time::{Duration, Instant};
 
 use super::context::Context;
 use super::punch::{MAX_CANDIDATES, Punch};

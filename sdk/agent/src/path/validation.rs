@@ -25,9 +25,8 @@
 //! introduction. No introduction is needed because an allocation follows its client to the new
 //! address (RFC 8016), and the relay's permissions are based on the IP address alone.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_proto::TicketId;
+use web_time::{Duration, Instant};
 
 use super::context::Context;
 use super::pairs::{FAILOVER_THRESHOLD, MAPPING_CHECK_THRESHOLD};

@@ -20,9 +20,9 @@ mod responses;
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::StunAccess;
+use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;

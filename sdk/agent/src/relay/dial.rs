@@ -5,9 +5,9 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
+use web_time::{Duration, Instant};
 
 use super::Server;
 use crate::api::{Output, StreamId, StreamTransport, UNKNOWN_SERVER_IP};

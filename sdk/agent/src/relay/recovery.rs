@@ -12,7 +12,7 @@
 //! * If the relay cannot be reached, the node retries after one second. If the relay rejects the
 //!   request, the regular delay still applies.
 
-use std::time::{Duration, Instant};
+use web_time::{Duration, Instant};
 
 use super::client::Client;
 use super::{Context, RelayEvent, Relays, Udp};

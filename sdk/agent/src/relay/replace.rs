@@ -20,7 +20,7 @@
 //! A replacement may use TCP or TLS only because the old allocation still held the UDP socket. The
 //! same procedure later moves it back to UDP.
 
-use std::time::{Duration, Instant};
+use web_time::{Duration, Instant};
 
 use super::client::Client;
 use super::{Context, RelayEvent, Relays, Udp};

@@ -5,7 +5,8 @@
 
 use std::iter::once;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
+
+use web_time::{Duration, Instant};
 
 use super::{Context, Demand, RelayEvent, Relays, Server, Udp};
 use crate::api::{AllocationId, Socket};

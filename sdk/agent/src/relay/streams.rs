@@ -7,7 +7,7 @@
 //! authentication challenge. On a network that blocks UDP, this lets a node get a relayed address
 //! in two round trips over TCP or three over TLS, including connection setup.
 
-use std::time::{Duration, Instant};
+use web_time::{Duration, Instant};
 
 use super::client::{Access, Client};
 use super::{MAX_ALLOCATIONS, RelayEvent, Relays, Server, UNUSED_LIFETIME, Udp};

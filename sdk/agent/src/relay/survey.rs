@@ -7,9 +7,9 @@
 //! agent handles an event. On an idle node, that is the next keepalive.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::RelayRtt;
+use web_time::{Duration, Instant};
 
 use super::Server;
 use super::dial::Dial;

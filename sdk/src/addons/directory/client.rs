@@ -1,7 +1,6 @@
 //! The HTTP client for the block directory of the node's current server. It trusts the server as the control channel does.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use data_encoding::HEXLOWER;
 use ed25519_dalek::SigningKey;
@@ -15,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
+use web_time::{Duration, Instant};
 
 use super::error::{DirectoryError, is_transient};
 use super::queue::BatchOutcome;

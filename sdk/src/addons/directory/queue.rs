@@ -8,10 +8,10 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::directory::{Accepted, Batch, BlockId, MAX_UPDATES, Update};
 use serde::{Deserialize, Serialize};
+use web_time::{Duration, Instant};
 
 mod open;
 

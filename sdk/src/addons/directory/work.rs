@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::directory::{Announcement, NodeMetrics};
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
+use web_time::{Duration, Instant};
 
 use super::client::Client;
 use crate::api::shared::Shared;

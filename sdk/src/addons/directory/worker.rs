@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::future::pending;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::time::Instant;
 
 use meetpoint_proto::directory::Update;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep_until;
+use web_time::Instant;
 
 use super::client::{Client, unix_ms};
 use super::error::DirectoryError;

@@ -1,11 +1,11 @@
 //! Reading a log in order, page by page.
 
 use std::collections::VecDeque;
-use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::Stream;
 use meetpoint_proto::logs::{self as wire, MAX_PAGE_ENTRIES, Operation, Page, Read, Refusal, Reply, Source};
+use web_time::{Duration, SystemTime};
 
 use super::Log;
 use super::client::{Client, Pending};

@@ -1,7 +1,6 @@
 //! A node's open requests about logs: which of them are sent when, what is repeated in a new session, and when each is given up. No IO.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::logs::frames::Encoder;
 use meetpoint_proto::logs::{
@@ -9,6 +8,7 @@ use meetpoint_proto::logs::{
     Reply, Request, Response, Source, WRITER_LIFETIME,
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use web_time::{Duration, Instant};
 
 use super::error::LogError;
 

@@ -6,12 +6,12 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use meetpoint_broker::{Introducer, IntroducerConfig, IntroducerInput, IntroducerOutput};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::meet::{GuestMessage, IntroducerMessage};
 use tokio::sync::mpsc;
+use web_time::Instant;
 
 use super::channel::{self, OUTGOING_QUEUE};
 use crate::quic::Accepted;

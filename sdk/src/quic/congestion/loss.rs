@@ -1,7 +1,7 @@
 //! Detects packet loss that persists despite congestion control, for example behind a firewall that
 //! throttles UDP.
 
-use std::time::{Duration, Instant};
+use web_time::{Duration, Instant};
 
 /// The length and the bytes that complete a period: twenty packets, or five if data hardly flows.
 const PERIODS: [(Duration, u64); 2] = [(Duration::from_secs(1), 24_000), (Duration::from_secs(2), 6_000)];

@@ -12,7 +12,7 @@
 //! * The loss follows a long period without any. That is how a link behaves when several flows grow
 //!   until they fill it. Backing off for such rare losses costs little, even if they are random.
 
-use std::time::{Duration, Instant};
+use web_time::{Duration, Instant};
 
 /// Queuing delays below this, or below this fraction of the base RTT, are treated as noise.
 const MIN_QUEUE_DELAY: Duration = Duration::from_micros(1_500);

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use meetpoint_test_support::line::{Bottleneck, Line};
@@ -11,6 +10,7 @@ use quinn_proto::{
     ClientConfig, Connection, ConnectionHandle, DatagramEvent, Dir, Endpoint, EndpointConfig, ServerConfig,
     StreamId,
 };
+use web_time::{Duration, Instant};
 
 /// The Ethernet, IPv4 and UDP headers of a packet.
 const HEADERS_LEN: usize = 42;

@@ -6,7 +6,7 @@
 //! On a long path, CUBIC needs many seconds to reach the full rate from a small window. A random
 //! loss that is mistaken for congestion must therefore not end slow start for good.
 
-use std::time::{Duration, Instant};
+use web_time::{Duration, Instant};
 
 /// The least delay of a queue that pauses slow start. Wi-Fi and delayed acknowledgements vary by less.
 const MIN_QUEUE_DELAY: Duration = Duration::from_millis(50);

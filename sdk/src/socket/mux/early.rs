@@ -9,13 +9,13 @@
 //! needs a second one, so it still cannot complete before its source is verified.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
 
 use meetpoint_agent::{Channel, Socket};
 use meetpoint_proto::{NodeId, addr};
 use meetpoint_stun::read_channel_data;
 use parking_lot::Mutex;
 use quinn::udp::RecvMeta;
+use web_time::{Duration, Instant};
 
 use super::Mux;
 use crate::socket::jumbo::BASE_PACKET_LEN;

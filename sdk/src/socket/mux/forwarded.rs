@@ -2,12 +2,12 @@
 //! ([`crate::socket::forward`]).
 
 use std::io;
-use std::time::Instant;
 
 use meetpoint_agent::Socket;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::stun::is_stun;
 use quinn::udp::Transmit;
+use web_time::Instant;
 
 use super::{Mux, count};
 use crate::socket::demux::StunDatagram;

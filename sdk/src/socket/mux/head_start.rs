@@ -11,11 +11,11 @@
 //! [buffer](super::early) it.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
 use parking_lot::Mutex;
 use quinn::udp::Transmit;
+use web_time::{Duration, Instant};
 
 use super::Mux;
 use super::early::is_initial;

@@ -8,9 +8,8 @@
 //! The nodes cannot tell whose uplink is dropping the packets, so both prefer streams while the
 //! problem lasts.
 
-use std::time::Instant;
-
 use meetpoint_proto::explain::BlackHole;
+use web_time::Instant;
 
 use super::{Change, Pairs, ValidPair};
 use crate::api::{CandidatePair, PathKind};

@@ -4,7 +4,8 @@
 //! uplink affects both measurements equally.
 
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
+
+use web_time::{Duration, Instant};
 
 use super::{CheckResponse, Pairs, smooth};
 

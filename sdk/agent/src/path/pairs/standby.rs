@@ -5,7 +5,8 @@
 //! responds to its clients but no longer forwards their traffic.
 
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
+
+use web_time::{Duration, Instant};
 
 use super::{CONSENT_RETRY_INTERVAL, Change, FAILOVER_THRESHOLD, Pairs, Quality, ValidPair};
 use crate::api::{AllocationId, Base, CandidatePair, PathKind};

@@ -6,9 +6,9 @@
 //! to it for a while.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_stun::{channel_header, read_channel_data};
+use web_time::{Duration, Instant};
 
 use super::{Client, ClientEvent, Timer};
 use crate::env::Env;

@@ -7,9 +7,9 @@
 //! identity.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
+use web_time::{Duration, Instant};
 
 use super::peers::{PEER_RETRY_DELAY, PERMISSION_REFRESH_INTERVAL};
 use super::{

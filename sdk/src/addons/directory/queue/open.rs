@@ -1,9 +1,9 @@
 //! The batch that is being collected.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use meetpoint_proto::directory::{BlockId, Heat, Update};
+use web_time::Instant;
 
 /// The maximum length of a batch, as text within JSON. The server's limit is 64 KiB for a request, of which the signature and sums of uses
 /// take a part.

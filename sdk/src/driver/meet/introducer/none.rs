@@ -2,9 +2,9 @@
 //! disabled.
 
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use meetpoint_proto::NodeId;
+use web_time::Instant;
 
 use super::channel;
 use crate::quic::Accepted;
