@@ -1,0 +1,1 @@
+//! The native end of a WebRTC data channel.

@@ -1,0 +1,3 @@
+//! Generates glue code.
+
+fn main() {}
