@@ -29,13 +29,16 @@ pub fn example(name: &str) -> PathBuf {
     built(&format!("examples/{name}"))
 }
 
-/// Returns the path of a file that Cargo has built with the same profile as the running test.
-fn built(name: &str) -> PathBuf {
+/// Returns Cargo's output directory for the profile of the running test.
+pub(crate) fn profile_directory() -> PathBuf {
     // Tests are in target/PROFILE/deps, and benchmarks in target/PROFILE.
     let own = std::env::current_exe().expect("the path of this executable");
-    let profile = own.ancestors().skip(1).find(|dir| !dir.ends_with("deps")).expect("target/PROFILE");
+    own.ancestors().skip(1).find(|dir| !dir.ends_with("deps")).expect("target/PROFILE").to_owned()
+}
 
-    let path = profile.join(name);
+/// Returns the path of a file that Cargo has built with the same profile as the running test.
+fn built(name: &str) -> PathBuf {
+    let path = profile_directory().join(name);
     assert!(
         path.exists(),
         "{} does not exist. Run `cargo build --bins --examples` in the root of the repository first.",

@@ -1,7 +1,13 @@
-//! Headless Chromium with a profile of its own.
+//! Headless browsers with temporary profiles.
+
+#[cfg(target_os = "linux")]
+mod page;
 
 use std::path::Path;
 use std::process::Command;
+
+#[cfg(target_os = "linux")]
+pub use page::{Browser, ORIGIN, PACKAGE_VARIABLE, PAGE_TIMEOUT, Page, package, source_file};
 
 /// Name of the browser's executable.
 pub const PROGRAM: &str = "chromium";

@@ -106,14 +106,18 @@ impl Site {
 
     /// Makes a certificate by the authority "Office CA". Returns the files of the authority, and of the certificate with its key.
     pub fn certificate(&self, name: &str) -> [String; 2] {
+        self.certificate_for_all(vec![name.to_owned()])
+    }
+
+    /// Like [`Self::certificate`], for several DNS names or IP addresses.
+    pub fn certificate_for_all(&self, names: Vec<String>) -> [String; 2] {
         let new_key = || rcgen::KeyPair::generate().expect("a key");
         let mut authority = rcgen::CertificateParams::default();
         authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
         authority.distinguished_name.push(rcgen::DnType::CommonName, "Office CA");
         let authority = rcgen::CertifiedIssuer::self_signed(authority, new_key()).expect("an authority");
         let key = new_key();
-        let signed =
-            rcgen::CertificateParams::new([name.to_owned()]).and_then(|own| own.signed_by(&key, &authority));
+        let signed = rcgen::CertificateParams::new(names).and_then(|own| own.signed_by(&key, &authority));
         let identity = signed.expect("a certificate").pem() + &key.serialize_pem();
         [self.file("authority.pem", &authority.pem()), self.file("identity.pem", &identity)]
     }
