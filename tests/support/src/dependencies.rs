@@ -5,10 +5,10 @@ use std::path::Path;
 use std::process::Command;
 
 /// The optional features of the SDK that count towards [`MAX_SDK_CRATES`].
-pub const SDK_FEATURES: [&str; 5] = ["dns", "mdns", "portmap", "rendezvous", "webrtc"];
+pub const SDK_FEATURES: [&str; 6] = ["browsers", "dns", "mdns", "portmap", "rendezvous", "webrtc"];
 
 /// The most crates that the SDK may depend on, by default and with all features.
-pub const MAX_SDK_CRATES: [usize; 2] = [105, 200];
+pub const MAX_SDK_CRATES: [usize; 2] = [105, 212];
 
 /// Returns the distinct lines that `cargo tree` prints in `dir` with these arguments.
 pub fn tree(dir: &Path, args: &[&str]) -> BTreeSet<String> {
