@@ -5,14 +5,14 @@
 //! finds an address of the page, DTLS encrypts the traffic, and SCTP frames the messages.
 //!
 //! **This is not a general WebRTC library.** A channel has no congestion control of its own and
-//! disables that of the browser, so it must only carry a protocol that reacts to loss, such as QUIC.
+//! disables that of the browser, so only use it for a protocol that reacts to loss, such as QUIC.
 //!
 //! # The page's end
 //!
 //! The page makes the offer, with the browser's default ECDSA certificate and this channel:
 //!
 //! ```js
-//! connection.createDataChannel("", { negotiated: true, id: 0, ordered: false, maxRetransmits: 0 });
+//! peer.createDataChannel("", { negotiated: true, id: 0, ordered: false, maxRetransmits: 0 });
 //! ```
 //!
 //! It builds the answer from the node's [`Parameters`] and addresses, together with

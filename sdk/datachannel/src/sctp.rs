@@ -3,7 +3,7 @@
 //! # Why this is not a library
 //!
 //! A complete SCTP runs its own congestion controller below that of QUIC, and halves its window for
-//! random losses that Meetpoint's controller would tolerate. These are download rates in Mbit/s on a
+//! random losses that Meetpoint's controller would tolerate. Below are downloads in Mbit/s on a
 //! simulated 20 Mbit/s line with a round-trip time of 50 ms. The simulation ran in virtual time, so
 //! CPU cost plays no part, and both ends used the same SCTP.
 //!

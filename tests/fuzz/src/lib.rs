@@ -14,6 +14,7 @@
 mod agent;
 mod codecs;
 mod control;
+mod data_channel;
 mod input;
 mod meeting;
 mod message;
@@ -22,6 +23,7 @@ mod node;
 mod pipe;
 mod relay_client;
 mod server;
+mod signal;
 mod stream;
 mod text;
 mod tls;
@@ -32,12 +34,14 @@ mod wire;
 pub use agent::agent;
 pub use codecs::{Difference, differences, stun_codecs};
 pub use control::{certificate, frames};
+pub use data_channel::{data_channel, sctp};
 pub use meeting::meeting;
 pub use message::{stun_address, stun_message};
 pub use mutate::{SeededRng, mutate};
 pub use node::{flow, lan, report, router, seed_list};
 pub use relay_client::{is_relayed, relay_client};
 pub use server::{SEED, play, server};
+pub use signal::signal;
 pub use stream::stream;
 pub use text::{cidr, join_token, words};
 pub use tls::tls;
@@ -190,12 +194,17 @@ const TLS_WORDS: &[&[u8]] = &[
 /// Empty frames: a first and a last fragment, a ping and a close frame. Then two extended lengths.
 const WEBSOCKET_WORDS: &[&[u8]] =
     &[b"\x01\x80mask", b"\x80\x80mask", b"\x89\x80mask", b"\x88\x80mask", b"\xFE\0\x7E", &[0xFF; 9]];
+/// The starts of DTLS records.
+const DTLS_WORDS: &[&[u8]] = &[b"\x16\xFE\xFD\0\0", b"\x17\xFE\xFD\0\x01", b"\x2E", b"\x2F", COOKIE];
+/// The headers of a first, middle and last fragment, and of FORWARD-TSN.
+const SCTP_WORDS: &[&[u8]] = &[&[0, 6, 0, 20], &[0, 4, 0, 20], &[0, 5, 0, 20], &[192, 0, 0, 8], &[0xFF; 4]];
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 21] = [
+pub const TARGETS: [Target; 24] = [
     Target { name: "agent", run: agent, max_len: 1024, share: 1, words: STUN_WORDS },
     Target { name: "certificate", run: certificate, max_len: 256, share: 4, words: TEXT_WORDS },
     Target { name: "cidr", run: cidr, max_len: 128, share: 100, words: TEXT_WORDS },
+    Target { name: "data_channel", run: data_channel, max_len: 2048, share: 2, words: DTLS_WORDS },
     Target { name: "flow", run: flow, max_len: 512, share: 50, words: &[&[0xF7]] },
     Target { name: "frames", run: frames, max_len: 4096, share: 25, words: FRAME_WORDS },
     Target { name: "join_token", run: join_token, max_len: 300, share: 25, words: TEXT_WORDS },
@@ -204,8 +213,10 @@ pub const TARGETS: [Target; 21] = [
     Target { name: "relay_client", run: relay_client, max_len: 1024, share: 1, words: RELAY_WORDS },
     Target { name: "report", run: report, max_len: 600, share: 50, words: REPORT_WORDS },
     Target { name: "router", run: router, max_len: 2048, share: 50, words: ROUTER_WORDS },
+    Target { name: "sctp", run: sctp, max_len: 4096, share: 25, words: SCTP_WORDS },
     Target { name: "seed_list", run: seed_list, max_len: 2048, share: 25, words: LIST_WORDS },
     Target { name: "server", run: server, max_len: 2048, share: 10, words: PLAY_WORDS },
+    Target { name: "signal", run: signal, max_len: 800, share: 50, words: &[b"\r\n", b".local", b" ", b":"] },
     Target { name: "stream", run: stream, max_len: 512, share: 50, words: STUN_WORDS },
     Target { name: "stun_address", run: stun_address, max_len: 64, share: 100, words: STUN_WORDS },
     Target { name: "stun_codecs", run: stun_codecs, max_len: 512, share: 50, words: STUN_WORDS },

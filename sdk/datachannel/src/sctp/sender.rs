@@ -1,7 +1,7 @@
 //! Turns messages into packets, and makes the page skip those that were lost.
 //!
-//! A QUIC packet with SCTP and DTLS headers can exceed the minimum MTU of IPv6, which is also common
-//! in tunnels. Always splitting it would double the loss that QUIC sees. The sender therefore probes
+//! A QUIC packet with SCTP and DTLS headers can exceed the minimum MTU of IPv6, which is common
+//! in tunnels. Always splitting it would double the loss that QUIC sees. The sender thus probes
 //! each path with a padded heartbeat, and only splits until that has been acknowledged.
 
 use std::collections::VecDeque;
