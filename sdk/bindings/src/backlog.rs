@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use meetpoint::Connection;
-use tokio::time::timeout;
+use meetpoint_io::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
@@ -15,7 +15,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Backlog {
     /// The node's `linger` setting, which limits the total duration of a flush.
-    linger: Option<Duration>,
+    pub(crate) linger: Option<Duration>,
     operations: TaskTracker,
     flushing: CancellationToken,
     expired: CancellationToken,

@@ -5,8 +5,8 @@ use std::pin::pin;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use meetpoint::{Builder, Connection, Node, Protocol};
-use tokio::time::timeout;
+use meetpoint::{Builder, Connection, LINGER_EXPIRED, Node, Protocol};
+use meetpoint_io::time::timeout;
 
 use crate::backlog::Backlog;
 use crate::byte_stream::ByteStream;
@@ -132,6 +132,16 @@ impl Endpoint {
         self.backlog.flush().await;
     }
 
+    /// Closes a connection when it would have stopped lingering. A binding that has its own write
+    /// queue runs this while it flushes that queue, in case the peer never reads.
+    pub async fn close_when_stalled(&self, connection: &Connection) {
+        match self.backlog.linger {
+            Some(linger) => meetpoint_io::time::sleep(linger).await,
+            None => connection.no_progress().await,
+        }
+        connection.close(0, LINGER_EXPIRED);
+    }
+
     /// Sends all queued data and leaves the cluster. Once polled, this continues in the background
     /// even if it is canceled.
     pub async fn leave(&self) {
@@ -146,7 +156,8 @@ impl Endpoint {
     }
 
     /// Returns a clone that does not keep this endpoint's protocol registered.
-    pub(crate) fn without_protocol(&self) -> Self {
+    #[must_use]
+    pub fn without_protocol(&self) -> Self {
         Self { protocol: None, ..self.clone() }
     }
 

@@ -7,6 +7,7 @@
 //! * [`Sender`] and [`Receiver`] are stream halves that can be shared between threads or tasks.
 //!   Canceling an operation on them does not lose data.
 //! * [`Room`] is a room handle that can be shared between threads or tasks.
+//! * [`events`] converts events and peers to JSON.
 //! * [`leave_all`] shuts down all nodes when the process exits.
 //! * [`runtime`] returns the Tokio runtime that runs the nodes.
 //!
@@ -16,11 +17,14 @@ mod backlog;
 mod byte_stream;
 mod close_reason;
 mod endpoint;
+pub mod events;
 mod exit;
 mod failure;
 mod listener;
+#[cfg(not(target_family = "wasm"))]
 mod log;
 mod room;
+#[cfg_attr(target_family = "wasm", path = "runtime/web.rs")]
 mod runtime;
 mod settings;
 mod streams;

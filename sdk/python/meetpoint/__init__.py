@@ -50,6 +50,7 @@ from .events import (
     Peer,
     PeerJoined,
     PeerLeft,
+    PeerRemoved,
     TaskFailed,
 )
 
@@ -100,6 +101,7 @@ __all__ = [
     "PeerIdentity",
     "PeerJoined",
     "PeerLeft",
+    "PeerRemoved",
     "Protocol",
     "ProtocolNotAccepted",
     "RecvStream",

@@ -85,6 +85,13 @@ class PeerLeft(Event):
 
 
 @dataclass(frozen=True)
+class PeerRemoved(Event):
+    """An operator removed a peer from the cluster."""
+
+    id: str
+
+
+@dataclass(frozen=True)
 class Disconnected(Event):
     """The node has no server now. It tries again by itself; paths to peers stay."""
 

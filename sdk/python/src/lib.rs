@@ -12,7 +12,6 @@ mod byte_stream;
 mod close_reason;
 mod cluster;
 mod connection;
-mod events;
 mod futures;
 mod lease;
 mod logs;

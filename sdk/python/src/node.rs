@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_bindings as bindings;
+use meetpoint_bindings::{self as bindings, events};
 use pyo3::prelude::*;
 use tokio::sync::Mutex;
 
 use crate::arrivals::{Arrivals, arrival};
 use crate::byte_stream::{ByteStream, Listener};
 use crate::connection::Connection;
-use crate::events;
 use crate::futures::{Exception, exception, future, future_or_exception};
 use crate::lease::Lease;
 use crate::logs::{self, Log, Settings};
@@ -73,7 +72,7 @@ impl Endpoint {
 
     /// The members that are present, as JSON.
     fn peers(&self) -> String {
-        events::peers(&self.0.node.peers())
+        events::peers(&self.0.node.peers()).to_string()
     }
 
     fn undelivered(&self) -> Vec<String> {
@@ -137,7 +136,10 @@ impl Endpoint {
     fn events(&self) -> Arrivals {
         let events = Arc::new(Mutex::new(self.0.node.events()));
         Arrivals::new(events, async |events| match events.lock().await.next().await {
-            Some(event) => arrival(events::named(&event)),
+            Some(event) => {
+                let (name, fields) = events::named(&event);
+                arrival((name, fields.to_string()))
+            }
             None => Ok(None),
         })
     }

@@ -1,9 +1,8 @@
 //! Members and their events for Python: the name of the class in `meetpoint.members`, and its fields as JSON.
 
+use meetpoint_bindings::events::refusal;
 use meetpoint_cluster::{Event, Member};
 use serde_json::{Value, json};
-
-use crate::events::refusal;
 
 /// An event.
 pub(super) fn named(event: &Event) -> (&'static str, String) {

@@ -1,14 +1,15 @@
-//! Converts events for use in Python.
+//! Converts events and peers to JSON.
 //!
-//! Each event is passed as the name of a class in `meetpoint.events`, together with its fields as
-//! JSON.
+//! Times are in seconds. The field `class_` ends with an underscore, because `class` is a keyword in
+//! other languages.
 
 use meetpoint::{Event, Peer, Refusal};
 use serde_json::{Value, json};
 
-/// An event.
-pub(crate) fn named(event: &Event) -> (&'static str, String) {
-    let (name, fields) = match event {
+/// Returns the name of an event's variant, and its fields.
+#[must_use]
+pub fn named(event: &Event) -> (&'static str, Value) {
+    match event {
         Event::Joined { id, cluster, kind, effective, again, server } => (
             "Joined",
             json!({
@@ -28,6 +29,7 @@ pub(crate) fn named(event: &Event) -> (&'static str, String) {
         Event::Behavior(nat) => ("Behavior", json!({ "nat": nat })),
         Event::PeerJoined(found) => ("PeerJoined", json!({ "peer": peer(found) })),
         Event::PeerLeft(id) => ("PeerLeft", json!({ "id": id.to_string() })),
+        Event::PeerRemoved(id) => ("PeerRemoved", json!({ "id": id.to_string() })),
         Event::Disconnected { refusal: reason, retry_in } => {
             let mut fields = reason.as_ref().map_or_else(|| json!({ "code": null, "hint": null }), refusal);
             fields["retry_in"] = json!(retry_in.as_secs_f64());
@@ -41,20 +43,21 @@ pub(crate) fn named(event: &Event) -> (&'static str, String) {
         }
         Event::Missed(count) => ("Missed", json!({ "count": count })),
         _ => ("Event", json!({})),
-    };
-    (name, fields.to_string())
+    }
 }
 
-/// A list of peers.
-pub(crate) fn peers(peers: &[Peer]) -> String {
-    peers.iter().map(peer).collect::<Value>().to_string()
+/// Converts a list of peers.
+#[must_use]
+pub fn peers(peers: &[Peer]) -> Value {
+    peers.iter().map(peer).collect()
 }
 
 fn peer(peer: &Peer) -> Value {
     json!({ "id": peer.id.to_string(), "name": peer.name, "class_": peer.class, "relayed": peer.relayed })
 }
 
-/// Why a server does not take a node.
-pub(crate) fn refusal(refusal: &Refusal) -> Value {
+/// Converts the reason for which a server rejected a node.
+#[must_use]
+pub fn refusal(refusal: &Refusal) -> Value {
     json!({ "code": refusal.code, "hint": refusal.hint })
 }
