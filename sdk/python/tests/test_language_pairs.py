@@ -1,4 +1,4 @@
-"""Tests dial and listen between every pair of Rust, Python and C, in both directions.
+"""Tests dial and listen between every pair of Rust, Python, C and JavaScript, in both directions.
 
 Each language has a program `language_peer URL TOKEN NAME [PEER]`, which dials PEER or otherwise
 listens. The listener speaks first and sends the dialer's name. The dialer sends a payload and EOF.
@@ -20,6 +20,8 @@ PEERS = {
     "python": [sys.executable, str(Path(__file__).with_name("language_peer.py"))],
     "c": [os.environ["C_PEER"]],
 }
+if "MEETPOINT_NPM_PACKAGE" in os.environ:
+    PEERS["js"] = ["node", str(Path(__file__).resolve().parents[2] / "js/tests/language_peer.js")]
 # This only detects a hang, and must be long enough for a heavily loaded machine.
 EXIT_TIMEOUT_S = 180
 

@@ -1,4 +1,4 @@
-"""Checks docs/reference/languages.md against the APIs of Rust, Python and C.
+"""Checks docs/reference/languages.md against the APIs of Rust, Python, C and JavaScript.
 
 The Python names come from the installed package, and the others from the sources. C_LIBRARY is the
 path of the shared C library.
@@ -22,6 +22,7 @@ LIBRARY = ctypes.CDLL(os.environ["C_LIBRARY"])
 RUST_SOURCE = "".join(
     path.read_text() for crate in ("src", "cluster/src", "testing/src") for path in (SDK / crate).rglob("*.rs")
 )
+TYPESCRIPT_SOURCE = "".join(path.read_text() for path in (SDK / "js/ts").glob("*.ts"))
 
 # A language that lacks one of these features must not have any name that matches its pattern.
 TELLTALE_NAMES = {
@@ -82,7 +83,27 @@ def c_settings() -> set[str]:
     return set(re.findall(r'("\w+") =>', (SDK / "bindings/src/settings.rs").read_text()))
 
 
-NAMES = {"Rust": rust_names(), "Python": python_names(), "C": c_functions() | c_settings()}
+def javascript_names() -> set[str]:
+    declaration = r"(?ms)^export (?:abstract )?(?:class|interface) (\w+)(?: extends (\w+))? \{$(.*?)^\}"
+    types = {name: (base, body) for name, base, body in re.findall(declaration, TYPESCRIPT_SOURCE)}
+    names = set(types)
+
+    for name, (base, body) in types.items():
+        inherited = types[base][1] if base in types else ""
+        members = re.findall(r"(?m)^  (?:async |get |readonly )?(\w+)[(?:]", body + inherited)
+        if name in ("JoinOptions", "ConnectOptions"):
+            names.update(f'"{member}"' for member in members)
+        elif name != "LoadOptions":
+            names.update(f"{name}.{member}" for member in members)
+    return names
+
+
+NAMES = {
+    "Rust": rust_names(),
+    "Python": python_names(),
+    "C": c_functions() | c_settings(),
+    "JavaScript": javascript_names(),
+}
 
 
 class Features(unittest.TestCase):
@@ -109,6 +130,10 @@ class Features(unittest.TestCase):
     def test_python_supports_every_c_setting(self) -> None:
         self.assertEqual(c_settings() - NAMES["Python"], set())
 
+    def test_javascript_supports_every_c_setting(self) -> None:
+        options = {re.sub("_(.)", lambda match: match[1].upper(), setting) for setting in c_settings()}
+        self.assertEqual(options - NAMES["JavaScript"], set())
+
 
 class CloseReasons(unittest.TestCase):
     def setUp(self) -> None:
@@ -117,10 +142,12 @@ class CloseReasons(unittest.TestCase):
 
     def test_every_language_has_exactly_the_listed_reasons(self) -> None:
         (variants,) = re.findall(r"(?ms)^pub enum CloseReason \{(.*?)^\}", RUST_SOURCE)
+        (union,) = re.findall(r"type CloseReason =([^;]*);", TYPESCRIPT_SOURCE)
         defined = {
             "Rust": re.findall(r"(?m)^    (\w+)", variants),
             "Python": [reason.name for reason in meetpoint.CloseReason],
             "C": list(self.c_numbers),
+            "JavaScript": re.findall(r"\w+", union),
         }
 
         for language, names in defined.items():
@@ -135,6 +162,7 @@ class CloseReasons(unittest.TestCase):
             is_transient = row["Transient"] == "yes"
 
             self.assertEqual(reason.value.title().replace("_", ""), row["Rust"])
+            self.assertEqual(reason.value, row["JavaScript"])
             self.assertEqual(LIBRARY.meetpoint_close_reason_name(number), reason.value.encode())
             self.assertEqual(LIBRARY.meetpoint_close_reason_is_transient(number), is_transient, reason)
             self.assertEqual(reason.is_transient, is_transient, reason)

@@ -1,0 +1,119 @@
+// The programs that node.test.js runs, each in its own process or worker: `scenarios.js NAME`.
+
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import process from "node:process";
+import { fileURLToPath } from "node:url";
+import { Worker } from "node:worker_threads";
+
+import { run } from "./conformance.js";
+import { directory, importFile, meetpoint, options } from "./package.js";
+import { collect, equal, fails, readAll, readText, send, streamPair, until } from "./suite/support.js";
+
+const BACKEND = fileURLToPath(new URL("../../python/tests/backend.py", import.meta.url));
+
+const { library } = await importFile("load.js");
+const nameOf = (role) => `${role}-${process.pid}`;
+const join = (role, more) => meetpoint.join({ ...options, name: nameOf(role), ...more });
+
+const scenarios = {
+  async conformance(filter) {
+    // Without the garbage collector's help, every object has to be released explicitly.
+    FinalizationRegistry.prototype.register = () => {};
+
+    const pass = (id) => execFileSync("python3", [BACKEND, "jess", id], { encoding: "utf8" });
+    const results = await run(meetpoint, { ...options, pass, filter, log: console.log });
+    equal(results.filter(({ error }) => error).map(({ name }) => name), []);
+    equal((await library()).callSync("count_objects"), 1);
+  },
+
+  async abandoned() {
+    const nodes = await Promise.all([join("a"), join("b")]);
+    await streamPair(...nodes).then(([near]) => send(near.writable, "never read"));
+    nodes[0].events();
+    await Promise.all(nodes.map((node) => node.leave()));
+
+    await until(async () => {
+      globalThis.gc();
+      return (await library()).callSync("count_objects") === 1;
+    });
+  },
+
+  async idle() {
+    const node = await join("idle");
+
+    // An unreferenced timer only fires if something else keeps the process alive.
+    await new Promise((resolve) => setTimeout(resolve, 200).unref());
+    await node.leave();
+    console.log(await meetpoint.load());
+  },
+
+  async panic(method) {
+    const node = await join("a");
+    const [stream] = await streamPair(node, await join("b"));
+    const panicked = (action) => fails(action, { kind: "internal", message: /requested by a test/ });
+
+    const pending = [
+      node.closed,
+      node.accept(),
+      collect(node.events()),
+      readAll(stream.readable),
+      stream.writable.getWriter().closed,
+    ].map(panicked);
+    await Promise.all([...pending, panicked((await library()).call(method))]);
+
+    await Promise.all([node.dial("b", "chat"), node.leave(), join("c"), () => node.peers].map(panicked));
+  },
+
+  async workers() {
+    const node = await join("main");
+
+    for (const ending of ["leave", "exit", "terminate"]) {
+      const worker = new Worker(new URL(import.meta.url), { argv: ["worker", ending] });
+      const exited = once(worker, "exit");
+      const stream = await node.dial(nameOf(ending), "greeting", { wait: true });
+      equal(await readText(stream.readable), ending);
+
+      if (ending === "terminate") await worker.terminate();
+      await exited;
+      await stream.closed;
+      await until(() => !node.peers.some(({ id }) => id === stream.peer.id));
+    }
+    await node.leave();
+  },
+
+  async worker(ending) {
+    const node = await join(ending, { listen: "greeting" });
+    await send((await node.listen("greeting").accept()).writable, ending);
+
+    if (ending === "leave") await node.leave();
+    if (ending === "exit") process.exit();
+  },
+
+  async rendering() {
+    globalThis.fetch = process.dlopen = () => process.abort();
+    delete globalThis.WebAssembly;
+
+    for (const entry of ["index.js", "index.development.js", "index.node.js?again"]) {
+      equal(Object.keys(await importFile(entry)), Object.keys(meetpoint));
+    }
+  },
+
+  async download() {
+    const server = createServer((request, response) => {
+      response.writeHead(request.url === "/module" ? 200 : 404, { "Content-Type": "text/plain" });
+      response.end(request.url === "/module" ? readFileSync(`${directory}/meetpoint.wasm`) : "");
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const url = `http://127.0.0.1:${server.address().port}`;
+
+    await fails(meetpoint.load({ wasm: `${url}/missing` }), { kind: "start", message: /missing.*404/ });
+    equal(await meetpoint.load({ wasm: `${url}/module` }), "wasm");
+    server.close();
+  },
+};
+
+// If the event loop runs out of work before this completes, the exit code is 13.
+await scenarios[process.argv[2]](process.argv[3]);

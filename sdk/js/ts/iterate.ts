@@ -1,0 +1,42 @@
+// Asynchronous iterators over incoming items.
+
+/**
+ * Calls `next` until it returns null, and calls `finish` when the iteration stops for any reason.
+ *
+ * Unlike with a generator, `return` takes effect before the first item and interrupts a wait.
+ */
+export function iterate<T>(
+  next: (signal: AbortSignal) => Promise<T | null>,
+  finish?: () => void,
+  signal?: AbortSignal,
+): AsyncIterableIterator<T> {
+  const stopped = new AbortController();
+  const stop = (): IteratorResult<T> => {
+    signal?.removeEventListener("abort", stop);
+    stopped.abort();
+    finish?.();
+    return { done: true, value: undefined };
+  };
+
+  signal?.addEventListener("abort", stop);
+  if (signal?.aborted) stop();
+
+  return {
+    async next() {
+      try {
+        stopped.signal.throwIfAborted();
+        const value = await next(stopped.signal);
+        return value === null ? stop() : { done: false, value };
+      } catch (error) {
+        const end = stop();
+        signal?.throwIfAborted();
+        if (error === stopped.signal.reason) return end;
+        throw error;
+      }
+    },
+    return: async () => stop(),
+    [Symbol.asyncIterator]() {
+      return this;
+    },
+  };
+}

@@ -1,0 +1,168 @@
+// The `Node` class.
+
+import type { Handle } from "./bridge.js";
+import type { Connection } from "./connection.js";
+import { MeetpointError, handled } from "./errors.js";
+import { type NodeEvent, type Peer, camelCaseKeys, toEvent } from "./events.js";
+import { iterate } from "./iterate.js";
+import type { AbortOptions, ConnectOptions, PeerRef, RoomOptions } from "./options.js";
+import { Protocol, connectArguments } from "./protocol.js";
+import { Room } from "./room.js";
+import { Scope } from "./scope.js";
+import { Listener, Stream, type StreamFields } from "./stream.js";
+
+/** @internal */
+export interface NodeFields {
+  handle: number;
+  id: string;
+  name: string;
+  cluster: string;
+}
+
+/** A member of a cluster, created by `join`. It reconnects to the server automatically. */
+export class Node {
+  /** The node's ID, which is its public key. */
+  readonly id: string;
+  /** The node's name, from the options or from its first pass. */
+  readonly name: string;
+  /** The cluster's name. */
+  readonly cluster: string;
+  /** Resolves when the node has shut down. The last of its {@link events} reports why. */
+  readonly closed: Promise<void>;
+
+  readonly #handle: Handle;
+  readonly #scope = new Scope();
+  readonly #defaultProtocol: Protocol;
+  #final?: { undelivered: string[]; membership: string | null };
+
+  /** @internal */
+  constructor(handle: Handle, fields: NodeFields) {
+    this.id = fields.id;
+    this.name = fields.name;
+    this.cluster = fields.cluster;
+    this.#handle = handle;
+    this.#defaultProtocol = new Protocol(handle, this.#scope);
+    this.closed = handled(this.#watch());
+  }
+
+  /** The other nodes that are online, sorted by name. The server announces at most 100. */
+  get peers(): Peer[] {
+    return this.#final ? [] : camelCaseKeys(this.#handle.callSync("peers"));
+  }
+
+  /** A report for each connection that closed before the peer had acknowledged all data. */
+  get undelivered(): string[] {
+    return this.#final ? this.#final.undelivered : this.#handle.callSync("undelivered");
+  }
+
+  /** The certificate with which the node can join via other servers. It is not secret. */
+  get membership(): string | null {
+    return this.#final ? this.#final.membership : this.#handle.callSync("membership");
+  }
+
+  /**
+   * Opens a byte stream to a service on a peer. Without `wait`, it times out after 30 seconds.
+   *
+   * @example
+   * const { readable, writable } = await node.dial("bob", "upload");
+   * await file.stream().pipeTo(writable);
+   * console.log(await new Response(readable).text());
+   */
+  async dial(peer: PeerRef, service: string, options: ConnectOptions = {}): Promise<Stream> {
+    const input = [...connectArguments(peer, options), service];
+    const fields = await this.#handle.call<StreamFields>("dial", input, options.signal);
+    return new Stream(this.#handle, fields, this.#scope);
+  }
+
+  /**
+   * Starts a service that peers can dial. Throws if the service already has a listener.
+   *
+   * @example
+   * for await (const { readable, writable } of node.listen("echo")) {
+   *   readable.pipeTo(writable).catch(console.error);
+   * }
+   */
+  listen(service: string): Listener {
+    return new Listener(this.#handle.adopt(this.#handle.callSync("listen", [service])), this.#scope);
+  }
+
+  /** Opens a connection, which can carry many streams and datagrams. */
+  connect(peer: PeerRef, options?: ConnectOptions): Promise<Connection> {
+    return this.#defaultProtocol.connect(peer, options);
+  }
+
+  /** Waits for the next incoming connection. Returns null once the node has shut down. */
+  accept(options?: AbortOptions): Promise<Connection | null> {
+    return this.#defaultProtocol.accept(options);
+  }
+
+  /** Registers a protocol with its own connections. Include a version, as in `chat/1`. */
+  protocol(name: string): Protocol {
+    return new Protocol(this.#handle.adopt(this.#handle.callSync("protocol", [name])), this.#scope);
+  }
+
+  /**
+   * Enters a room, whose members can see each other.
+   *
+   * @example
+   * const room = await node.room("game-7");
+   * const stream = await node.dial(await room.nextJoined(), "moves");
+   */
+  async room(name: string, { metadata = {}, signal }: RoomOptions = {}): Promise<Room> {
+    const room = await this.#handle.call<number>("room", [name, metadata], signal);
+    return new Room(this.#handle.adopt(room), this.#scope);
+  }
+
+  /**
+   * Subscribes to the node's events until it shuts down. The first ones describe its current state.
+   *
+   * @example
+   * for await (const event of node.events()) {
+   *   if (event.type === "peer_joined") console.log(`${event.peer.name} is online`);
+   * }
+   */
+  events({ signal }: AbortOptions = {}): AsyncIterableIterator<NodeEvent> {
+    if (this.#final) return iterate<NodeEvent>(async () => null);
+
+    const events = this.#handle.adopt(this.#handle.callSync("events"));
+    const next = async (stopped: AbortSignal) => {
+      const event = await events.next<[string, object]>("next", stopped);
+      return event && toEvent(event);
+    };
+    return iterate(next, () => events.release(), signal);
+  }
+
+  /** Takes the node offline until it is resumed. Connections survive for `pathLossTimeout`. */
+  async suspend(): Promise<void> {
+    await this.#handle.next("suspend");
+  }
+
+  /** Makes a suspended node rejoin and restore its paths in the background. */
+  async resume(): Promise<void> {
+    await this.#handle.next("resume");
+  }
+
+  /** Makes the node check its server and its paths immediately, because the network has changed. */
+  async networkChanged(): Promise<void> {
+    await this.#handle.next("network_changed");
+  }
+
+  /**
+   * Delivers the data that has been written, closes all connections and leaves the cluster.
+   *
+   * You can call this more than once. Check {@link undelivered} afterward to detect lost data.
+   */
+  async leave(): Promise<void> {
+    await Promise.all([...this.#scope.links].map((link) => link.flush()));
+    await this.#handle.next("leave");
+    await this.closed;
+  }
+
+  async #watch(): Promise<void> {
+    await this.#handle.call("closed");
+
+    this.#final = { undelivered: this.undelivered, membership: this.membership };
+    this.#handle.release(() => new MeetpointError("node_ended", "this node has shut down; join again"));
+    for (const close of this.#scope.closers) close();
+  }
+}

@@ -1,0 +1,55 @@
+// Opens and accepts the connections of a protocol.
+
+import type { Handle } from "./bridge.js";
+import { Connection } from "./connection.js";
+import { MeetpointError } from "./errors.js";
+import { iterate } from "./iterate.js";
+import type { LinkFields } from "./link.js";
+import type { AbortOptions, ConnectOptions, PeerRef } from "./options.js";
+import type { Scope } from "./scope.js";
+
+/** A named protocol of a node. Iterate over it to accept connections. */
+export class Protocol {
+  readonly #handle: Handle;
+  readonly #scope: Scope;
+  readonly #close: () => void;
+
+  /** @internal */
+  constructor(handle: Handle, scope: Scope) {
+    this.#handle = handle;
+    this.#scope = scope;
+    this.#close = scope.own(() =>
+      handle.release(() => new MeetpointError("node_ended", "the protocol or its node is closed")),
+    );
+  }
+
+  /** Connects to a peer that has registered the same protocol. */
+  async connect(peer: PeerRef, options: ConnectOptions = {}): Promise<Connection> {
+    const input = connectArguments(peer, options);
+    const fields = await this.#handle.call<LinkFields>("connect", input, options.signal);
+    return new Connection(this.#handle, fields, this.#scope);
+  }
+
+  /** Waits for the next connection. Returns null once the protocol or its node is closed. */
+  async accept({ signal }: AbortOptions = {}): Promise<Connection | null> {
+    const fields = await this.#handle.next<LinkFields>("accept", signal);
+    return fields && new Connection(this.#handle, fields, this.#scope);
+  }
+
+  /** Unregisters the protocol. Established connections stay open. */
+  close(): void {
+    this.#close();
+  }
+
+  [Symbol.asyncIterator](): AsyncIterableIterator<Connection> {
+    return iterate((signal) => this.accept({ signal }));
+  }
+}
+
+/** @internal */
+export function connectArguments(peer: PeerRef, { wait, timeout }: ConnectOptions): unknown[] {
+  if (timeout !== undefined && !(timeout >= 0)) {
+    throw new MeetpointError("argument", `invalid timeout ${timeout}: expected milliseconds`);
+  }
+  return [typeof peer === "string" ? peer : peer?.id, Boolean(wait), timeout];
+}
