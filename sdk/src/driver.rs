@@ -9,15 +9,16 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use meetpoint_agent::{Agent, DataLoss, Ended, Input, Power, Socket, Trial};
+use meetpoint_io::time::{MissedTickBehavior, interval, sleep_until};
 use meetpoint_proto::wire::{Pass, ServerMessage};
 use meetpoint_proto::{NodeId, addr};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 use web_time::{Duration, Instant};
 
 mod access;
 mod connects;
+mod data_channels;
 mod head_start;
 mod idle;
 mod leases;
@@ -43,10 +44,10 @@ use crate::portmap::PortMap;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::quic::{Acceptor, Quic, phrases};
 use crate::server::control::{Channel, ControlEvent};
-use crate::server::polling_session::ClosesConnections;
-use crate::server::stream::OpenError;
+use crate::server::stream::{ClosesConnections, OpenError};
 use crate::socket::demux::StunDatagram;
 use crate::socket::mux::Mux;
+use crate::socket::mux::data_channels::Report;
 use crate::sources::pool::{ConnectFailure, ConnectFailures, Pool};
 use crate::sources::{SourceEvent, Sources};
 use crate::tasks::{TaskFailure, Tasks};
@@ -144,6 +145,8 @@ pub(crate) struct Driver {
     control: mpsc::Receiver<(u64, ControlEvent)>,
     stream_events: mpsc::Sender<StreamEvent>,
     streamed: mpsc::Receiver<StreamEvent>,
+    data_channel_reporter: mpsc::Sender<Report>,
+    data_channel_reports: mpsc::Receiver<Report>,
     probe: Option<Probe>,
     survey: Option<Probe>,
     probe_datagrams: mpsc::Sender<ProbeDatagram>,
@@ -171,6 +174,7 @@ impl Driver {
         let (probe_datagrams, probed) = mpsc::channel(STUN_BATCH);
         let (trials, tried) = mpsc::channel(TRIAL_QUEUE);
         let (stream_events, streamed) = mpsc::channel(STUN_BATCH);
+        let (data_channel_reporter, data_channel_reports) = mpsc::channel(STUN_BATCH);
         let (passes, fetched) = mpsc::channel(1);
         let port = parts.mux.local_addrs().find(SocketAddr::is_ipv4).map_or(0, |addr| addr.port());
         let (portmap, task) = PortMap::new(port, parts.port_lease, Arc::clone(&parts.egress));
@@ -194,6 +198,8 @@ impl Driver {
             control,
             stream_events,
             streamed,
+            data_channel_reporter,
+            data_channel_reports,
             probe: None,
             survey: None,
             probe_datagrams,
@@ -225,6 +231,10 @@ impl Driver {
     }
 
     fn configure_agent(&mut self) {
+        self.enable_data_channels();
+        if cfg!(target_family = "wasm") {
+            self.parts.agent.set_page();
+        }
         if self.parts.detours.is_some() {
             self.parts.mux.set_forwarding(true);
             self.feed(Input::Detours(self.parts.detours));
@@ -240,8 +250,8 @@ impl Driver {
     async fn event_loop(&mut self) {
         let mut watch = interfaces::Watch::new();
         let mut usage = Usage::default();
-        let mut readings = tokio::time::interval(usage::READ_INTERVAL);
-        readings.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut readings = interval(usage::READ_INTERVAL);
+        readings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut stun = Vec::with_capacity(STUN_BATCH);
         let mut clocks = Clocks::now();
         self.configure_agent();
@@ -270,6 +280,9 @@ impl Driver {
                 Some(datagram) = self.probed.recv() => self.probe_datagram(&datagram),
                 (number, hops) = self.routes.traced() => self.feed(Input::Route { number, hops }),
                 Some(event) = self.streamed.recv() => self.stream_event(event),
+                Some((peer, id, event)) = self.data_channel_reports.recv() => {
+                    self.feed(Input::DataChannel { peer, id, event });
+                }
                 Some((number, event)) = self.control.recv() => self.control_event(number, event),
                 Some((server, trial)) = self.tried.recv() => self.feed(Input::ServerTried { server, trial }),
                 Some(event) = self.parts.sources.next() => self.heard_of(&event),
@@ -355,6 +368,7 @@ impl Driver {
         while self.control.try_recv().is_ok() {}
         self.probed.close();
         self.tried.close();
+        self.data_channel_reports.close();
 
         let Parts { connections, quic, .. } = &self.parts;
         if connections.aborting.is_cancelled() {

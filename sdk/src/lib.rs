@@ -114,6 +114,7 @@
 //! - `dns`: Finds servers using DNS SRV records (`Builder::seeds_of` and `sources::Dns`).
 //! - `mdns`: Finds and announces servers on the local network using mDNS (`sources::Mdns`).
 //! - `opentelemetry`: Creates OpenTelemetry spans for outgoing and incoming connections.
+//! - `browsers`: Allows direct paths to web pages, which are otherwise relayed.
 //! - `portmap`: Requests a port mapping from the router using UPnP, NAT-PMP or PCP.
 //! - `rendezvous`: Lets a publicly reachable node introduce its peers to each other while no server
 //!   is available.
@@ -157,7 +158,17 @@
 //
 // This crate deliberately makes no routing decisions. The agent decides which peers to send to,
 // when to send, and which path to use.
+//
+// In WebAssembly, the files and directories named `web` replace the modules that need an operating
+// system.
 
+#![cfg_attr(
+    target_family = "wasm",
+    allow(dead_code, reason = "shared modules have items that only native modules use"),
+    allow(clippy::useless_conversion, reason = "only native timers have their own `Instant` type")
+)]
+
+#[cfg(not(target_family = "wasm"))]
 mod addons;
 mod api;
 #[doc(hidden)]
@@ -181,6 +192,7 @@ pub mod tasks;
 #[doc(hidden)]
 pub mod trace;
 
+#[cfg(not(target_family = "wasm"))]
 pub use addons::{directory, logs};
 pub use api::connect_error::ConnectError;
 pub use api::connection::Connection;
@@ -234,6 +246,7 @@ pub mod diagnostics {
 
     pub use crate::api::connection::ConnectionStats;
     pub use crate::api::path_info::{Detour, PathInfo, PathKind};
+    #[cfg(not(target_family = "wasm"))]
     pub use crate::network::netcheck::nat_behavior;
     pub use crate::socket::mux::SocketStats;
 }
@@ -274,18 +287,26 @@ pub mod streams {
 }
 
 #[doc(hidden)]
-pub use {directory::Directory, sources::ServerError};
+#[cfg(not(target_family = "wasm"))]
+pub use directory::Directory;
+#[doc(hidden)]
+pub use sources::ServerError;
 
 // These items exist for the `meetpoint` binary, the cluster layer and the language bindings.
 #[doc(hidden)]
 pub use {
     meetpoint_proto::wire::{MemberReport, MemberWork, ServiceWork},
     quic::phrases::LINGER_EXPIRED,
+    server::tls::Pins,
+    server::url::ServerUrl,
+};
+
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub use {
     server::examine::examine_server,
     server::signed_request::SignedRequest,
     server::stream::{ServerStream, open_private_stream, open_stream},
-    server::tls::Pins,
-    server::url::ServerUrl,
 };
 
 #[cfg(feature = "portmap")]

@@ -23,17 +23,23 @@ use crate::node::addons::Addons;
 use crate::node::builder::Registered;
 use crate::node::shutdown::Shutdown;
 use crate::node::start_error::{StartError, parse_secrets};
+#[cfg(not(target_family = "wasm"))]
 use crate::server::signed_request::SignedRequest;
+#[cfg(not(target_family = "wasm"))]
 use crate::server::stream::OpenError;
 use crate::socket::mux::{Mux, SocketStats};
 use crate::tasks::{TaskFailure, Tasks};
 
+#[cfg_attr(target_family = "wasm", path = "node/web/addons.rs")]
 mod addons;
 pub(crate) mod builder;
 mod connect;
 mod coordination;
 mod explain;
 mod first_join;
+#[cfg(target_family = "wasm")]
+#[path = "node/web/lifecycle.rs"]
+mod lifecycle;
 mod power;
 mod shutdown;
 pub(crate) mod start_error;
@@ -117,6 +123,9 @@ struct Started {
 impl Node {
     fn new(started: Started) -> Self {
         let Started { name, context, protocol, registered, addons, mux, stage } = started;
+        #[cfg(target_family = "wasm")]
+        lifecycle::follow(&context);
+
         let shutdown = Arc::new(Shutdown::new(context.dialer.clone(), context.cancel.clone()));
         Self {
             name: name.into(),
@@ -492,6 +501,7 @@ impl Node {
     /// Returns `None` if the node is not currently connected to its home server. Any other server
     /// could capture the signed request and replay it against the home server.
     #[doc(hidden)]
+    #[cfg(not(target_family = "wasm"))]
     pub async fn signed_request(&self, request: String) -> Option<Result<SignedRequest, OpenError>> {
         let (home, clock_ahead_ms) = (self.shared().home()?, self.clock_ahead_ms().unwrap_or_default());
         Some(SignedRequest::open(&home, &self.context.key, clock_ahead_ms, request).await)

@@ -24,6 +24,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::NodeId;
 use quinn::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
 use quinn::{
@@ -33,7 +34,6 @@ use quinn::{
 use rustls::sign::CertifiedKey;
 use thiserror::Error;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
 
 use crate::key::NodeKey;
 use crate::quic::allowlist::PeerAllowlist;

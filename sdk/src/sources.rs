@@ -25,34 +25,42 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_agent::ServerRank;
+use meetpoint_io::time::{Instant, sleep, timeout};
 use meetpoint_proto::id::Fingerprint;
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
 
 use crate::network::egress::{Blocked, Egress};
 use crate::tasks::catch_panic;
 
+#[cfg(not(target_family = "wasm"))]
 mod announcement;
+#[cfg(not(target_family = "wasm"))]
 mod announcer;
 #[cfg(feature = "directories")]
 mod directories;
 #[cfg(feature = "dns")]
 mod dns;
 mod error;
+#[cfg(not(target_family = "wasm"))]
 mod file;
+#[cfg(not(target_family = "wasm"))]
 mod http_list;
 mod list;
 #[cfg(feature = "mdns")]
 mod mdns;
+#[cfg(not(target_family = "wasm"))]
 mod multicast;
+#[cfg(not(target_family = "wasm"))]
 pub(crate) mod nearest;
 pub(crate) mod pool;
 mod text;
 
+#[cfg(not(target_family = "wasm"))]
 pub use announcement::Announcement;
+#[cfg(not(target_family = "wasm"))]
 pub use announcer::{Announcer, AnnouncerError};
 #[cfg(feature = "directories")]
 pub use directories::{Consul, DirectoryError, Etcd};
@@ -61,20 +69,25 @@ pub use dns::Dns;
 #[cfg(feature = "dns")]
 pub(crate) use dns::Watched;
 pub use error::ServerError;
+#[cfg(not(target_family = "wasm"))]
 pub use file::SeedFile;
+#[cfg(not(target_family = "wasm"))]
 pub use http_list::{HttpList, HttpListError};
 pub use list::{Environment, FixedSeeds};
 #[cfg(feature = "mdns")]
 pub use mdns::Mdns;
+#[cfg(not(target_family = "wasm"))]
 pub use multicast::{Multicast, MulticastGroup, ParseGroupError};
 pub use text::SeedTextError;
 
 /// A deprecated alias for [`HttpList`].
 #[deprecated(note = "renamed to `HttpList`")]
+#[cfg(not(target_family = "wasm"))]
 pub type Registry = HttpList;
 
 /// A deprecated alias for [`HttpListError`].
 #[deprecated(note = "renamed to `HttpListError`")]
+#[cfg(not(target_family = "wasm"))]
 pub type RegistryError = HttpListError;
 
 #[cfg(all(feature = "fuzzing", feature = "mdns"))]

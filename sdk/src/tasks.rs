@@ -20,13 +20,14 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use meetpoint_io::time::timeout;
 use thiserror::Error;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+#[cfg_attr(target_family = "wasm", path = "tasks/web.rs")]
 mod runtimes;
 
 pub(crate) use runtimes::Runtimes;

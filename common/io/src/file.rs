@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 #[cfg_attr(unix, path = "file/unix.rs")]
 #[cfg_attr(windows, path = "file/windows.rs")]
+#[cfg_attr(target_family = "wasm", path = "file/web.rs")]
 mod system;
 
 /// The largest file of settings, in MiB. A bundle of all public certificate authorities has less than one.

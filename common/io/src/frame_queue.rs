@@ -17,10 +17,9 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use socket2::SockRef;
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
+use crate::time::Instant;
 use backlog::Backlog;
 
 /// The maximum size of a batch of frames, which is the size of one TLS record. A frame that is
@@ -57,7 +56,8 @@ pub fn channel() -> (Sender, Receiver) {
 ///
 /// This does not limit the bytes in flight. It has no effect on systems other than Linux and
 /// Android, or if a sandbox rejects the option, in which case the connection merely has more delay.
-pub fn limit_unsent_bytes(socket: &SockRef<'_>) {
+#[cfg(not(target_family = "wasm"))]
+pub fn limit_unsent_bytes(socket: &socket2::SockRef<'_>) {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     let _ = socket.set_tcp_notsent_lowat(MAX_BATCH_BYTES as u32);
     #[cfg(not(any(target_os = "linux", target_os = "android")))]

@@ -16,7 +16,7 @@ use std::io::{self, Read, Write};
 use std::time::Duration;
 
 pub use bytes::Bytes;
-pub use http::{HeaderMap, Method, StatusCode};
+pub use http::{HeaderMap, Method, StatusCode, Uri};
 pub use request::Request;
 #[cfg(feature = "retry-after")]
 pub use retry::retry_after;

@@ -6,9 +6,14 @@
 //!
 //! Only [`dial`] opens connections to other machines. The other modules take a stream from the
 //! caller, because all of a node's traffic must go through the SDK's egress filter.
+//!
+//! In WebAssembly, the `web` module replaces the dialer, and [`time`] uses the host's timers.
+
+#![cfg_attr(target_family = "wasm", allow(dead_code, reason = "only the dialer uses some helpers"))]
 
 #[cfg(feature = "text")]
 pub mod date;
+#[cfg(not(target_family = "wasm"))]
 pub mod dial;
 pub mod file;
 pub mod frame_queue;
@@ -24,7 +29,12 @@ pub mod size;
 pub mod tasks;
 #[cfg(feature = "text")]
 pub mod text_file;
+#[cfg_attr(target_family = "wasm", path = "time/web.rs")]
+pub mod time;
+#[cfg(not(target_family = "wasm"))]
 pub mod tls;
+#[cfg(target_family = "wasm")]
+pub mod web;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 

@@ -11,9 +11,11 @@ use std::{fmt, io};
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 
+#[cfg(not(target_family = "wasm"))]
 mod connect;
 #[cfg(test)]
 mod tests;
+#[cfg(not(target_family = "wasm"))]
 mod tunnel;
 
 const VARIABLES: [&str; 8] = [

@@ -47,6 +47,8 @@ pub(crate) fn register(node: &Arc<Node>, backlog: Backlog, owner: Owner) {
 }
 
 /// Lets all nodes of this process leave, and blocks until they have.
+///
+/// This must not be called in WebAssembly, which cannot block.
 pub fn leave_all() {
     let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
     // A forked process has none of the nodes' threads.

@@ -6,8 +6,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::poll_immediate;
+use meetpoint_io::time::sleep;
 use tokio::sync::{Notify, watch};
-use tokio::time::sleep;
 
 /// Shorter waits are normal backpressure.
 const WARNING_DELAY: Duration = Duration::from_secs(2);

@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_io::time::{sleep, timeout};
 use parking_lot::Mutex;
-use tokio::time::{sleep, timeout};
 
 use super::connection::Connection;
 use super::dialer::Dialer;

@@ -4,6 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::Outcome;
 use meetpoint_proto::name::means_node;
@@ -11,7 +12,6 @@ use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
 use web_time::{Duration, Instant};
 
 use super::command::{Command, HeadStart};

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use meetpoint_io::time::timeout;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::access::MAX_PASS_BYTES;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Pass;
 use parking_lot::Mutex;
-use tokio::time::timeout;
 
 /// Timeout for a single call. A backend that starts on demand can take several seconds to respond.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(20);

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use meetpoint_io::time::sleep;
 use meetpoint_proto::access::Permit;
 use quinn::{ConnectionError, StreamId};
-use tokio::time::sleep;
 
 use super::lifetime::{State, is_node_end};
 use super::permit::{Direction, allows, denied};

@@ -8,12 +8,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use web_time::Instant;
 
 use crate::network::egress::{Egress, fresh_socket};
+use crate::network::udp::{SockRef, UdpSocket};
 use crate::tasks::Tasks;
 
 /// Larger than any STUN answer, which a network without fragments bounds.
@@ -70,7 +70,7 @@ impl Probe {
     }
 
     pub(super) fn send_to(&self, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
-        self.egress.send_to(&socket2::SockRef::from(&*self.socket), to, bytes)
+        self.egress.send_to(&SockRef::from(&*self.socket), to, bytes)
     }
 }
 

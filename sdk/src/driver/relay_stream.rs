@@ -9,10 +9,10 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use meetpoint_agent::{StreamId, StreamTransport};
 use meetpoint_io::frame_queue;
+use meetpoint_io::time::timeout;
 use meetpoint_stun::frame::frame_len;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 use web_time::{Duration, Instant};
 
 use crate::server::relay_route::RelayRoute;

@@ -62,5 +62,7 @@ impl Driver {
 }
 
 fn parse(seeds: &[String]) -> impl Iterator<Item = SeedAddr> {
-    seeds.iter().take(MAX_SEEDS).filter_map(|seed| seed.parse().ok())
+    // A page only uses the URLs that it was given, because it cannot pin a seed's certificate.
+    let limit = if cfg!(target_family = "wasm") { 0 } else { MAX_SEEDS };
+    seeds.iter().take(limit).filter_map(|seed| seed.parse().ok())
 }

@@ -27,7 +27,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use meetpoint_io::dial::{Dial, Gate, GateFuture};
 use meetpoint_io::nat64::Nat64;
-use meetpoint_io::proxy::{Proxy, Variables};
+use meetpoint_io::proxy::{InvalidProxy, Proxy, Variables};
+use meetpoint_proto::text::trim;
 use meetpoint_proto::{AddressClass, addr};
 use socket2::Socket;
 use thiserror::Error;
@@ -112,6 +113,20 @@ impl Egress {
     /// A sealed gate lets through what stays private; any other lets all through.
     pub(crate) fn new(sealed: bool) -> Self {
         Self { sealed, ..Self::default() }
+    }
+
+    /// Overrides the environment's proxy. An empty URL disables proxies.
+    pub(crate) fn set_proxy(&mut self, url: &str) -> Result<(), InvalidProxy> {
+        self.proxy = match trim(url) {
+            "" => ProxySetting::None,
+            url => ProxySetting::Given(url.parse()?),
+        };
+        Ok(())
+    }
+
+    /// Returns the proxy that TLS connections to `host` use.
+    pub(crate) fn proxy_to(&self, host: &str) -> Option<Proxy> {
+        self.proxy_for(host, true).ok()?
     }
 
     /// Prepares a TCP connection whose look-ups and sockets all pass this gate.

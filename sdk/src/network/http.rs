@@ -6,10 +6,12 @@ use std::io;
 use std::time::Duration;
 
 use meetpoint_io::http;
-pub(crate) use meetpoint_io::http::{Method, Request, Response};
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use meetpoint_io::http::Method;
+pub(crate) use meetpoint_io::http::{Request, Response};
+use meetpoint_io::time::timeout;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::time::timeout;
 
 /// Time from the request to the last byte of the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -10,8 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use meetpoint_agent::ends_route;
-use socket2::SockRef;
-use tokio::time::timeout;
+use meetpoint_io::time::timeout;
 
 #[cfg(target_os = "linux")]
 #[path = "route/reports.rs"]
@@ -23,6 +22,7 @@ mod kernel;
 use kernel::Reports;
 
 use super::egress::Egress;
+use super::udp::SockRef;
 
 /// How long to wait for the report about each copy of a datagram. Reports get lost, and routers of a mobile network are far
 /// away. Above all, routers limit reports: those with Linux send six at once and then one a second to each host, of any kind,

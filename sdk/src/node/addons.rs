@@ -3,11 +3,12 @@
 //!
 //! Each client starts on first use, so the linker can remove it from programs that never use it.
 
+use std::error::Error;
 use std::sync::OnceLock;
 
 use super::Node;
 use crate::addons::directory::{Directory, DirectoryError, Settings};
-use crate::addons::logs::Logs;
+use crate::addons::logs::{LogError, Logs};
 use crate::api::context::NodeContext;
 
 /// A directory client with custom settings. It starts with the node rather than on first use,
@@ -40,6 +41,26 @@ impl Addons {
         let Some(ConfiguredDirectory { settings, open }) = directory else { return Ok(Self::default()) };
         Ok(Self { directory: open(node, &settings)?.into(), ..Self::default() })
     }
+
+    /// Waits until the server has confirmed all log operations.
+    pub(super) async fn flush(&self) {
+        if let Some(logs) = self.logs.get() {
+            let _ = logs.flush().await;
+        }
+    }
+
+    /// Waits for the directory client to save pending updates to its file, if it has one.
+    pub(super) async fn ended(&self) {
+        if let Some(directory) = self.directory.get() {
+            directory.ended().await;
+        }
+    }
+}
+
+/// Returns `true` if `error` is a transient error of an add-on.
+pub(super) fn is_transient(error: &(dyn Error + 'static)) -> bool {
+    error.downcast_ref().is_some_and(DirectoryError::is_transient)
+        || error.downcast_ref().is_some_and(LogError::is_transient)
 }
 
 impl Node {

@@ -3,6 +3,7 @@
 mod credentials;
 mod limits;
 mod network;
+mod page;
 mod servers;
 mod services;
 mod start;
@@ -20,6 +21,7 @@ use meetpoint_proto::{ClusterNetwork, NetworkType};
 use super::Node;
 use super::addons::ConfiguredDirectory;
 use super::text::Text;
+#[cfg(not(target_family = "wasm"))]
 use crate::addons::directory;
 use crate::api::lifetime;
 use crate::api::pass::Backend;
@@ -367,6 +369,7 @@ impl Builder {
     /// Configures the client for the [block directory](Node::directory).
     ///
     /// If this is set, the client starts together with the node instead of on first use.
+    #[cfg(not(target_family = "wasm"))]
     pub fn directory(mut self, settings: directory::Settings) -> Self {
         self.directory = Some(ConfiguredDirectory::new(settings));
         self

@@ -4,9 +4,8 @@
 //! The server builds its explanation (`meetpoint explain`) with the same function, but it always
 //! knows about both NATs. A node only learns about a peer's NAT once the two have been introduced.
 
-use meetpoint_io::dial::Gate as _;
-use meetpoint_proto::NatBehavior;
 use meetpoint_proto::explain::{CurrentPath, Evidence, Party, sentence};
+use meetpoint_proto::{NatBehavior, NetworkClass};
 use web_time::Instant;
 
 use super::Node;
@@ -59,6 +58,7 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
             .map(|_| NatBehavior { udp_blocked: true, ..NatBehavior::default() })
             .or(shared.behavior()),
         polls: shared.polls(),
+        page: cfg!(target_family = "wasm"),
     };
     let peer = Party {
         name: found.as_ref().map_or(word, |peer| &peer.name),
@@ -66,6 +66,10 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
         class: found.as_ref().and_then(|peer| peer.class),
         behavior: id.as_ref().and_then(|id| shared.peer_behavior(id)),
         polls: false,
+        // All other relayed members have the class `Unreachable`.
+        page: found
+            .as_ref()
+            .is_some_and(|peer| peer.relayed && peer.class != Some(NetworkClass::Unreachable)),
     };
     let attempts =
         id.map(|id| shared.with_connect_history(|history| history.of(now, &id))).unwrap_or_default();
@@ -99,7 +103,7 @@ fn obstacles(name: &str, shared: &Shared) -> Vec<String> {
         ));
     }
     if let Some(OpenOptions { server, egress, .. }) = &*shared.server().borrow() {
-        if let Ok(Some(proxy)) = egress.proxy_for(&server.host, true) {
+        if let Some(proxy) = egress.proxy_to(&server.host) {
             found.push(format!("{name} uses the proxy {proxy}"));
         }
         if egress.nat64.is_active() {

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
+use meetpoint_io::time::{Instant, timeout_at};
 use meetpoint_proto::Code;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
 
 use crate::driver::Stage;
 

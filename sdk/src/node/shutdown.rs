@@ -4,8 +4,8 @@
 use std::sync::{Once, mpsc};
 use std::time::Duration;
 
+use meetpoint_io::time::timeout;
 use parking_lot::Mutex;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::Node;
@@ -176,9 +176,7 @@ impl Node {
     }
 
     async fn finish_leaving(mut self) {
-        if let Some(logs) = self.addons.logs.get()
-            && timeout(STEP_TIMEOUT, logs.flush()).await.is_err()
-        {
+        if timeout(STEP_TIMEOUT, self.addons.flush()).await.is_err() {
             tracing::warn!(
                 "server did not confirm the final log operations; some entries or messages may be redelivered"
             );
@@ -199,9 +197,6 @@ impl Node {
         // The driver exits after removing the port mapping. If the removal fails, the mapping
         // expires on its own.
         let _ = timeout(STEP_TIMEOUT, self.commands().closed()).await;
-        // Wait for the directory client to save pending updates to its file, if it has one.
-        if let Some(directory) = self.addons.directory.get() {
-            let _ = timeout(STEP_TIMEOUT, directory.ended()).await;
-        }
+        let _ = timeout(STEP_TIMEOUT, self.addons.ended()).await;
     }
 }

@@ -103,6 +103,14 @@ pub enum StartError {
     /// the directory client. Also returned if a background task failed or the node has shut down.
     #[error("{0}")]
     Io(String),
+    /// A setting is not available in WebAssembly.
+    #[error("a page (WebAssembly) cannot use {setting}; {hint}")]
+    Unsupported {
+        /// A description of the setting.
+        setting: &'static str,
+        /// What to do instead.
+        hint: &'static str,
+    },
 }
 
 impl StartError {

@@ -2,9 +2,8 @@
 
 use std::error::Error;
 
+use super::addons;
 use super::start_error::StartError;
-use crate::addons::directory::DirectoryError;
-use crate::addons::logs::LogError;
 use crate::api::connect_error::ConnectError;
 use crate::api::lease::LeaseError;
 use crate::api::room::RoomError;
@@ -38,10 +37,9 @@ use crate::quic::close_reason::{CloseReason, causes};
 pub fn is_transient(error: &(dyn Error + 'static)) -> bool {
     let is_transient_call = causes(error).any(|cause| {
         cause.downcast_ref().is_some_and(ConnectError::is_transient)
-            || cause.downcast_ref().is_some_and(DirectoryError::is_transient)
             || cause.downcast_ref().is_some_and(HandshakeError::is_transient)
             || cause.downcast_ref().is_some_and(LeaseError::is_transient)
-            || cause.downcast_ref().is_some_and(LogError::is_transient)
+            || addons::is_transient(cause)
             || cause.downcast_ref().is_some_and(RoomError::is_transient)
             || cause.downcast_ref().is_some_and(StartError::is_transient)
     });

@@ -18,12 +18,12 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use meetpoint_io::time::timeout;
 use parking_lot::Mutex;
 use quinn::crypto::{HeaderKey, PacketKey};
 use quinn::{Connection, ConnectionId, VarInt};
 use quinn_proto::TransportError;
 use quinn_proto::coding::Codec as _;
-use tokio::time::timeout;
 
 use super::close_reason::transport_code;
 use super::congestion::Signals;

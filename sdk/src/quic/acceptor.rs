@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_io::time::timeout;
 use meetpoint_proto::NodeId;
 use quinn::{Connection, ConnectionError, Endpoint, Incoming, ServerConfig};
 use thiserror::Error;
 use tokio::task::{JoinError, JoinSet};
-use tokio::time::timeout;
 
 use super::allowlist::PeerAllowlist;
 use super::error::CLOSE_WRONG_PATH;

@@ -8,8 +8,8 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use meetpoint_io::time::{Instant, timeout};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, timeout};
 
 use super::{ALL_HANDSHAKES_TIMEOUT, ConnectError};
 

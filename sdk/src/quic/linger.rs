@@ -14,8 +14,8 @@
 
 use std::time::Duration;
 
+use meetpoint_io::time::{Instant, sleep, timeout};
 use quinn::Connection;
-use tokio::time::{Instant, sleep, timeout};
 
 use super::LOSS_TIME_THRESHOLD;
 use super::congestion::{Delivery, Signals};
@@ -97,7 +97,7 @@ async fn probe_until_quiet(connection: &Connection, signals: &Signals) {
 /// Waits until the peer has acknowledged a packet that is sent from now on.
 async fn probe(connection: &Connection, signals: &Signals) {
     let start = Instant::now();
-    let since = Some(start.into_std());
+    let since = Some(start.into());
     let mut acknowledged = signals.acknowledged();
     let sending = async {
         nudge(connection);

@@ -20,6 +20,14 @@ use rustls::{
 use super::allowlist::PeerAllowlist;
 use crate::key::NodeKey;
 
+#[cfg(target_family = "wasm")]
+mod web;
+
+#[cfg(not(target_family = "wasm"))]
+use rustls::crypto::ring::default_provider as provider;
+#[cfg(target_family = "wasm")]
+use web::provider;
+
 /// The bytes before the 32 bytes of the key in the SubjectPublicKeyInfo of any Ed25519 key (RFC 8410, section 4). The structure
 /// has no options, so these bytes are compared and not parsed.
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
@@ -33,7 +41,7 @@ pub(crate) fn certified_key(key: &NodeKey) -> Result<Arc<CertifiedKey>, Error> {
 
 /// TLS of the connecting side: proves `identity`, accepts only `peer`.
 pub(crate) fn client_config(identity: &Arc<CertifiedKey>, peer: NodeId) -> Result<ClientConfig, Error> {
-    let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut config = ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(RawKeyVerifier::new(Accepts::Only(peer))))
@@ -48,12 +56,14 @@ pub(crate) fn server_config(
     identity: &Arc<CertifiedKey>,
     allowlist: Arc<PeerAllowlist>,
 ) -> Result<ServerConfig, Error> {
-    let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_client_cert_verifier(Arc::new(RawKeyVerifier::new(Accepts::PeerAllowlist(allowlist))))
         .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(Arc::clone(identity))));
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
+    // A page always gets its preferred cipher, because native nodes follow the client's order.
+    config.ignore_client_order = cfg!(target_family = "wasm");
     Ok(config)
 }
 
@@ -82,7 +92,7 @@ struct RawKeyVerifier {
 
 impl RawKeyVerifier {
     fn new(accepts: Accepts) -> Self {
-        Self { accepts, provider: ring::default_provider() }
+        Self { accepts, provider: provider() }
     }
 
     fn verify_key(&self, spki: &CertificateDer<'_>, others: &[CertificateDer<'_>]) -> Result<(), Error> {

@@ -18,9 +18,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use meetpoint_io::time::sleep;
 use parking_lot::Mutex;
 use quinn::{Connection, Dir, SendStream, StoppedError, StreamId, VarInt};
-use tokio::time::sleep;
 
 use super::DEFAULT_MAX_STREAMS;
 

@@ -15,9 +15,9 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::NodeId;
 use quinn::Connection;
-use tokio::time::{sleep, timeout};
 use web_time::{Duration, Instant};
 
 use super::congestion::Signals;

@@ -16,9 +16,9 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 
+use meetpoint_io::time::{sleep, timeout};
 use parking_lot::Mutex;
 use quinn::{Connection, VarInt};
-use tokio::time::{sleep, timeout};
 use web_time::{Duration, Instant};
 
 use super::KEEP_ALIVE;

@@ -5,28 +5,23 @@
 //! incoming messages as [`ControlEvent`]s.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use futures_util::{FutureExt, SinkExt, StreamExt};
-use meetpoint_agent::Trial;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{self, ClientMessage, EarlyJoin, ServerMessage};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
-use tokio_tungstenite::tungstenite::Message;
 
-use super::portal;
 use super::stream::{OpenError, OpenOptions};
-use super::transport::{self, EarlyJoinSource, Transport};
-use super::websocket::Control;
+
+#[cfg_attr(not(target_family = "wasm"), path = "control/native.rs")]
+#[cfg_attr(target_family = "wasm", path = "control/web.rs")]
+mod platform;
+
+pub(crate) use platform::probe_server;
 
 /// The capacity of the outgoing queue. The agent only sends a few messages at a time, so a full
 /// queue means that the channel is stuck.
 const OUTGOING_QUEUE: usize = 256;
-
-/// The timeout for sending one frame. If it expires, the server has stopped reading.
-const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An event that a channel reports to the driver.
 #[derive(Debug)]
@@ -64,7 +59,7 @@ impl Channel {
     /// Creates a channel and returns it together with the task that opens and runs it.
     ///
     /// The task tags each event with `channel_id`, because an old channel can still produce events
-    /// after it has been replaced. See [`transport::open`] for `polling_first`.
+    /// after it has been replaced. See `transport::open` for `polling_first`.
     pub(crate) fn open(
         options: OpenOptions,
         polling_first: bool,
@@ -74,30 +69,7 @@ impl Channel {
         let (outgoing, messages) = mpsc::channel(OUTGOING_QUEUE);
 
         let task = async move {
-            let early = ask_driver(channel_id, &events);
-            let open_error = match transport::open(&options, polling_first, Some(early)).await {
-                Ok(Transport::WebSocket(control)) => {
-                    run_websocket(*control, messages, channel_id, &events).boxed().await;
-                    None
-                }
-                Ok(Transport::Polling(polling)) => {
-                    let opened = ControlEvent::Opened {
-                        local: polling.local,
-                        remote: polling.remote,
-                        seeds: polling.seeds.clone(),
-                        is_polling: true,
-                        has_early_join: false,
-                    };
-                    if events.send((channel_id, opened)).await.is_ok() {
-                        let events = &events;
-                        let on_message =
-                            |text: String| async move { forward_to_driver(&text, channel_id, events).await };
-                        polling.converse(messages, on_message).boxed().await;
-                    }
-                    None
-                }
-                Err(error) => Some(portal::diagnose(&options, error).boxed().await),
-            };
+            let open_error = platform::run(&options, polling_first, messages, channel_id, &events).await;
 
             // The driver may stop before its channels do.
             let _ = events.send((channel_id, ControlEvent::Closed(open_error))).await;
@@ -116,39 +88,6 @@ impl Channel {
     }
 }
 
-/// Returns a source that requests the early join from the driver.
-fn ask_driver(channel_id: u64, events: &mpsc::Sender<(u64, ControlEvent)>) -> EarlyJoinSource<'_> {
-    Box::new(move |local, binding| {
-        Box::pin(async move {
-            let (reply, response) = oneshot::channel();
-            events.send((channel_id, ControlEvent::Connected { local, binding, reply })).await.ok()?;
-            response.await.ok()?
-        })
-    })
-}
-
-/// Probes a server by opening a control channel and closing it immediately.
-pub(crate) async fn probe_server(options: OpenOptions) -> Trial {
-    let is_leaderless = match transport::open(&options, false, None).await {
-        Ok(Transport::Polling(polling)) => {
-            let is_leaderless = polling.is_leaderless;
-            polling.close().await;
-            is_leaderless
-        }
-        Ok(Transport::WebSocket(mut control)) => {
-            // The probe has succeeded even if the close frame cannot be sent.
-            let _ = timeout(SEND_TIMEOUT, control.socket.close(None)).await;
-            control.is_leaderless
-        }
-        Err(error) => {
-            tracing::debug!(%error, "failed to probe server");
-            return Trial::Failed;
-        }
-    };
-
-    if is_leaderless { Trial::Leaderless } else { Trial::Opened }
-}
-
 /// Decodes a message from the server and forwards it to the driver. Returns `false` if the channel
 /// must be closed.
 async fn forward_to_driver(text: &str, channel_id: u64, events: &mpsc::Sender<(u64, ControlEvent)>) -> bool {
@@ -157,52 +96,6 @@ async fn forward_to_driver(text: &str, channel_id: u64, events: &mpsc::Sender<(u
         Err(error) => {
             tracing::warn!(%error, "received an invalid control message from the server");
             false
-        }
-    }
-}
-
-/// Sends and receives messages on a WebSocket until either side closes it.
-async fn run_websocket(
-    control: Control,
-    mut messages: mpsc::Receiver<ClientMessage>,
-    channel_id: u64,
-    events: &mpsc::Sender<(u64, ControlEvent)>,
-) {
-    let Control { mut socket, local, remote, secure, seeds, has_early_join, .. } = control;
-    tracing::debug!(%local, %remote, secure, "control channel opened");
-    let opened = ControlEvent::Opened { local, remote, seeds, is_polling: false, has_early_join };
-    if events.send((channel_id, opened)).await.is_err() {
-        return;
-    }
-
-    loop {
-        tokio::select! {
-            message = messages.recv() => {
-                let frame = match &message {
-                    Some(message) => Message::text(wire::encode(message)),
-                    None => Message::Close(None),
-                };
-
-                let sent = timeout(SEND_TIMEOUT, socket.send(frame)).await;
-                if message.is_none() || !matches!(sent, Ok(Ok(()))) {
-                    return;
-                }
-            }
-            frame = socket.next() => match frame {
-                Some(Ok(Message::Text(text))) => {
-                    if !forward_to_driver(&text, channel_id, events).await {
-                        return;
-                    }
-                }
-                // tungstenite responds to pings automatically.
-                Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
-                // Apart from pings and pongs, the protocol only uses text frames.
-                Some(Ok(_)) | None => return,
-                Some(Err(error)) => {
-                    tracing::debug!(%error, "control channel failed");
-                    return;
-                }
-            }
         }
     }
 }

@@ -3,8 +3,7 @@
 //!
 //! A failed request closes the session.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -15,6 +14,7 @@ use meetpoint_proto::wire::polling::session::{FULL_BODY_LEN, OPEN, RECEIVE, SEND
 use crate::network::http::{self, HttpError, Method, Request};
 use crate::server::polling::is_kept;
 use crate::server::signed_request::SignedRequest;
+pub(crate) use crate::server::stream::ClosesConnections;
 use crate::server::stream::{self, OpenError, OpenOptions, ServerStream};
 
 /// Makes the requests of one direction.
@@ -28,9 +28,6 @@ pub(crate) struct Requester {
     answered: u32,
     closes_connections: ClosesConnections,
 }
-
-/// Set once a proxy has closed a connection after one request without saying so. Each request then has a connection of its own.
-pub(crate) type ClosesConnections = Arc<AtomicBool>;
 
 /// Why a request has failed.
 #[derive(Debug, thiserror::Error)]

@@ -12,7 +12,6 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 pub(crate) use meetpoint_io::ByteStream;
@@ -24,42 +23,21 @@ use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::secret_trust::{self, SecretTrust, Unproven};
+use super::secret_trust::{self, Unproven};
 use super::tls::{self, Pins, Roots, Unverified};
 use super::url::ServerUrl;
 use crate::network::egress::Egress;
 use crate::network::interfaces;
 
 mod error;
+mod options;
 mod seed;
 mod tcp;
 
 pub(crate) use error::CONTROL_PATH;
 pub use error::{OpenError, OpenStage};
+pub(crate) use options::{ClosesConnections, OPEN_TIMEOUT, OpenOptions};
 use tcp::Connected;
-
-/// From the name's look-up to the upgraded channel. Two lost packets on a slow link fit in it.
-pub(crate) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The server to connect to, and the requirements for trusting it.
-#[derive(Debug, Clone)]
-pub(crate) struct OpenOptions {
-    /// The server.
-    pub(crate) server: ServerUrl,
-    /// The name that its certificate has to be for, if not the host in the URL: the host may come from DNS, which proves
-    /// nothing.
-    pub(crate) tls_name: Option<String>,
-    /// Fingerprints of the server's key: the join token's, and others.
-    pub(crate) pins: Pins,
-    /// Whether plain HTTP may leave this machine.
-    pub(crate) insecure_http: bool,
-    /// The roots that public certificates are verified by.
-    pub(crate) roots: Roots,
-    /// Trust in servers that nothing else vouches for.
-    pub(crate) secrets: Arc<SecretTrust>,
-    /// The gate that connections pass.
-    pub(crate) egress: Arc<Egress>,
-}
 
 impl OpenOptions {
     /// The options of a program that is no node.

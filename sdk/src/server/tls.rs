@@ -13,7 +13,6 @@
 //! case, the node reveals nothing about itself until the server has proven that it knows the secret
 //! ([`crate::server::secret_trust`]).
 
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use meetpoint_io::tls::{ServerCertificate, issuer, native_roots};
@@ -27,79 +26,19 @@ use rustls::{CertificateError, ClientConfig, Error, OtherError};
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
+mod trust;
+
+pub use trust::Pins;
+pub(crate) use trust::Roots;
+use trust::UnknownIssuer;
+
 /// The control channel is a WebSocket, which starts as HTTP/1.1 (RFC 6455, section 1.7). The second name is that of STUN and
 /// TURN (RFC 7443), for servers whose TURN port is opened by the same function; HTTP servers ignore it.
 pub(crate) const CONTROL_ALPN: &[&[u8]] = &[b"http/1.1", TURN_ALPN];
 pub(crate) const TURN_ALPN: &[u8] = b"stun.turn";
 
-/// The root certificates against which public certificates are verified.
-#[derive(Debug, Clone, Default)]
-pub(crate) enum Roots {
-    /// The machine's own, read when a certificate first needs them. That takes milliseconds, which a node with the right fingerprint never
-    /// spends.
-    #[default]
-    Native,
-    /// The roots of a test.
-    #[cfg(test)]
-    Given(Arc<rustls::RootCertStore>),
-}
-
 /// Receives the fingerprint of a certificate that was accepted without a pin or a root.
 pub(crate) type Unverified = OnceLock<Fingerprint>;
-
-/// A set of pinned public key fingerprints.
-///
-/// A server is trusted if its key matches any of them.
-#[derive(Debug, Clone, Default, Eq)]
-pub struct Pins {
-    keys: Arc<[Fingerprint]>,
-    /// The issuer of the certificate that was refused. `OpenError::PinMismatch` is released, and can get no field for it.
-    pub(super) refused_issuer: Option<Arc<UnknownIssuer>>,
-}
-
-impl PartialEq for Pins {
-    fn eq(&self, other: &Self) -> bool {
-        self.keys == other.keys
-    }
-}
-
-/// The name of an authority that this machine does not trust.
-#[derive(Debug, PartialEq, Eq, Error)]
-#[error(
-    "the certificate was issued by \"{0}\", which this machine does not trust. If this is a TLS-inspecting \
-     proxy, add its CA certificate to the system trust store, or set SSL_CERT_FILE to that certificate's \
-     path"
-)]
-pub(super) struct UnknownIssuer(String);
-
-impl Pins {
-    /// Returns `true` if the set contains no fingerprints.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.keys.is_empty()
-    }
-
-    /// These pins with one more.
-    #[must_use]
-    pub(crate) fn with(&self, fingerprint: Fingerprint) -> Self {
-        self.keys.iter().copied().chain([fingerprint]).collect()
-    }
-}
-
-impl FromIterator<Fingerprint> for Pins {
-    fn from_iter<I: IntoIterator<Item = Fingerprint>>(pins: I) -> Self {
-        Self { keys: pins.into_iter().collect(), refused_issuer: None }
-    }
-}
-
-impl fmt::Display for Pins {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, pin) in self.keys.iter().enumerate() {
-            write!(f, "{}{pin}", if at > 0 { " or " } else { "" })?;
-        }
-        Ok(())
-    }
-}
 
 /// The server has neither a pinned key nor a public certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
+use meetpoint_io::http;
 use meetpoint_proto::SeedAddr;
 use meetpoint_proto::seed::Host;
 use thiserror::Error;
-use tokio_tungstenite::tungstenite::http;
 
 /// Servers that one node may know: as many as a round may reasonably take.
 pub(crate) const MAX_SERVERS: usize = 32;

@@ -19,10 +19,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::future::{AbortHandle, abortable};
+use meetpoint_io::time::{Instant as RuntimeInstant, Sleep, sleep_until};
 use quinn::udp::{EcnCodepoint, Transmit};
-use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
+use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, UdpPoller};
 use tokio::sync::Notify;
-use tokio::time::{Sleep, sleep_until};
 use web_time::{Duration, Instant};
 
 use super::last_packet;
@@ -187,12 +187,13 @@ impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
         self.runtimes.spawn_movable(Box::pin(async { running.await.unwrap_or_default() }));
     }
 
+    #[cfg(not(target_family = "wasm"))]
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        TokioRuntime.wrap_udp_socket(socket)
+        quinn::TokioRuntime.wrap_udp_socket(socket)
     }
 
     fn now(&self) -> Instant {
-        TokioRuntime.now()
+        RuntimeInstant::now().into()
     }
 }
 

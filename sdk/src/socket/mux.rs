@@ -33,7 +33,6 @@ use meetpoint_stun::{CHANNEL_HEADER_LEN, read_channel_data};
 use parking_lot::Mutex;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
-use socket2::SockRef;
 use tokio::sync::mpsc;
 use web_time::Instant;
 
@@ -47,14 +46,18 @@ use super::pieces::Pieces;
 use super::punch_sockets::{PunchSockets, ReceivedDatagram};
 use super::relay::{self, ReceiveQueue, StreamQueues};
 use crate::network::egress::Egress;
+use crate::network::udp::SockRef;
 
+pub(crate) mod data_channels;
 mod early;
+#[cfg_attr(target_family = "wasm", path = "mux/family/web.rs")]
 mod family;
 mod forwarded;
 mod head_start;
 mod stats;
 mod unbatch;
 
+use data_channels::DataChannels;
 use early::EarlyPackets;
 pub(crate) use family::BindError;
 use family::{Family, host_has_ipv6};
@@ -99,6 +102,7 @@ pub(crate) struct Mux {
     unbatcher: Mutex<Unbatcher>,
     /// The streams to a relay.
     streams: StreamQueues,
+    data_channels: DataChannels,
     forwarding: Forwarding,
     /// This node's own synthetic address. QUIC sends to IPv6 addresses only if its socket has one.
     local: SyntheticAddr,
@@ -151,6 +155,7 @@ impl Mux {
             pieces: Pieces::default(),
             unbatcher: Mutex::new(Unbatcher::new(max_batch_len.into())),
             streams: StreamQueues::default(),
+            data_channels: DataChannels::default(),
             forwarding: Forwarding::default(),
             local: SyntheticAddr::of(local),
             v6_first: AtomicBool::new(false),
@@ -161,11 +166,12 @@ impl Mux {
 
     /// The addresses bound: IPv4, then IPv6 if there is one.
     pub(crate) fn local_addrs(&self) -> impl Iterator<Item = SocketAddr> {
-        self.families().map(|family| family.local)
+        self.families().filter_map(Family::local_addr)
     }
 
     /// Closes all sockets and streams, so that the ports are free even if the application still holds handles of the node.
     pub(crate) fn close(&self) {
+        self.data_channels.close_all(self);
         self.families().for_each(Family::close);
         self.punch_sockets.close_others(&[]);
         self.streams.close_all();
@@ -264,6 +270,11 @@ impl Mux {
         match route {
             Route::Direct(remote) => self.send_direct(remote, transmit),
             Route::Relayed(channel) => self.send_relayed(channel, transmit),
+            Route::DataChannel(id) => {
+                let segment_len = transmit.segment_size.unwrap_or(transmit.contents.len()).max(1);
+                self.data_channels.send(self, id, transmit.contents, segment_len);
+                Ok(())
+            }
             Route::Forwarded { carrier, to } => self.send_forwarded(&carrier, to, transmit),
         }
     }
@@ -311,7 +322,7 @@ impl Mux {
                 }
                 Ok(())
             }
-            Base::Probe | Base::Survey | Base::Extra(_) | Base::Carrier(_) => Ok(()),
+            Base::Probe | Base::Survey | Base::Extra(_) | Base::Carrier(_) | Base::DataChannel(_) => Ok(()),
         }
     }
 
@@ -417,6 +428,9 @@ impl Mux {
         for (buffer, meta) in buffers.iter_mut().zip(metas) {
             meta.addr = self.egress.nat64.incoming(meta.addr);
             let source = meta.addr;
+            if self.data_channels.extract(self, &sources, buffer, meta) {
+                continue;
+            }
             self.hold_first_early(&sources, buffer, meta);
             if sources.is_relay(addr::unmap(source)) {
                 let tally = self.sort_relayed(&sources, buffer, meta, received);

@@ -25,11 +25,12 @@ use std::time::Duration;
 use parking_lot::{RwLock, RwLockReadGuard};
 
 pub(crate) use meetpoint_agent::SyntheticAddr;
+use meetpoint_agent::data_channel::DataChannelId;
 use meetpoint_agent::{Base, CandidatePair, Channel, Socket};
+use meetpoint_io::time::timeout;
 use meetpoint_proto::{NodeId, addr};
 use thiserror::Error;
 use tokio::sync::Notify;
-use tokio::time::timeout;
 
 use super::jumbo;
 
@@ -54,6 +55,8 @@ pub(crate) enum Route {
     Relayed(Channel),
     /// Via another peer, the carrier, which forwards the datagrams to the address in `to`.
     Forwarded { carrier: NodeId, to: SyntheticAddr },
+    /// In a WebRTC data channel.
+    DataChannel(DataChannelId),
 }
 
 /// An error from setting a path. The table is left unchanged.
@@ -433,12 +436,18 @@ impl Sources<'_> {
         self.peer_for_pair(CandidatePair { base: Base::Carrier(carrier), remote: from.socket_addr() })
     }
 
+    /// Returns whether `peer` was validated on a data channel.
+    pub(crate) fn is_data_channel_verified(&self, id: DataChannelId, peer: SyntheticAddr) -> bool {
+        self.peer_for_pair(CandidatePair { base: Base::DataChannel(id), remote: peer.socket_addr() })
+            == Some(peer)
+    }
+
     /// Returns the ID and the real address of the peer at `addr`, if its path is direct.
     pub(crate) fn direct_addr(&self, addr: SyntheticAddr) -> Option<(NodeId, SocketAddr)> {
         let peer = self.0.peers.get(&addr)?;
         match peer.route? {
             Route::Direct(remote) => Some((peer.id, remote)),
-            Route::Relayed(_) | Route::Forwarded { .. } => None,
+            Route::Relayed(_) | Route::Forwarded { .. } | Route::DataChannel(_) => None,
         }
     }
 
@@ -479,6 +488,7 @@ impl Table {
         match pair.base {
             Base::Main | Base::Extra(_) => Some(Route::Direct(pair.remote)),
             Base::Relay(_) => self.channels.get(&pair).copied().map(Route::Relayed),
+            Base::DataChannel(id) => Some(Route::DataChannel(id)),
             Base::Carrier(carrier) => {
                 let to = SyntheticAddr::from_socket_addr(pair.remote)?;
                 Some(Route::Forwarded { carrier, to })

@@ -17,14 +17,13 @@ use meetpoint_agent::Socket;
 use meetpoint_proto::{addr, stun};
 use parking_lot::RwLock;
 use quinn::udp::Transmit;
-use socket2::SockRef;
-use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use web_time::Instant;
 
 use super::demux::StunDatagram;
 use crate::network::egress::{Egress, fresh_socket};
+use crate::network::udp::{SockRef, UdpSocket};
 use crate::tasks::Tasks;
 
 /// Larger than any datagram of a peer's: QUIC's have 1,200 bytes.

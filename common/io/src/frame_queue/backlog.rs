@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use crate::time::Instant;
 
 /// A frame that waits for less than this ends a backlog. The value can be small because frames only
 /// wait at all while the stream's own buffers are full.

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Bytes, Error, Method};
+#[cfg(not(target_family = "wasm"))]
 use crate::proxy::Proxy;
 
 /// An HTTP/1 request. Headers are sent in the order and spelling given, because some routers depend on both.
@@ -54,6 +55,7 @@ impl Request {
 
     /// Addresses a plain HTTP request to the proxy that forwards it, if there is one (RFC 9112,
     /// section 3.2.2).
+    #[cfg(not(target_family = "wasm"))]
     pub fn via(mut self, forwarder: Option<&Proxy>) -> Self {
         let Some(proxy) = forwarder else { return self };
 

@@ -7,13 +7,13 @@
 
 use std::time::Duration;
 
+use meetpoint_io::time::timeout;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::meet::{self, GuestMessage, IntroducerMessage, MAX_MEET_BYTES};
 use quinn::{Connection, RecvStream, SendStream, VarInt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 
 use crate::quic::{Liveness, Quic};
 

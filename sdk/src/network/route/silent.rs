@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use tokio::net::UdpSocket;
+use crate::network::udp::UdpSocket;
 
 /// A socket for routers' reports, of which there is none.
 pub(super) enum Reports {}

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use data_encoding::BASE64URL_NOPAD;
 use futures_util::FutureExt as _;
+use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::wire::Pass;
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
 
 use super::Builder;
 use crate::api::pass::{self, Backend, NO_ANSWER};

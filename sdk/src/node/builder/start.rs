@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_agent::{Agent, Config, Ended};
-use meetpoint_io::dial::Gate as _;
+use meetpoint_io::time::{Instant, sleep, timeout_at};
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{ClusterName, ClusterNetwork, Code, JoinToken, NodeName};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::Builder;
@@ -21,7 +20,7 @@ use crate::api::lifetime::Connections;
 use crate::api::shared::Shared;
 use crate::driver::{Driver, Parts, Stage};
 use crate::key::NodeKey;
-use crate::network::egress::{Egress, ProxySetting};
+use crate::network::egress::Egress;
 use crate::node::addons::Addons;
 use crate::node::first_join::wait_for_first_join;
 use crate::node::start_error::{PERMANENT, StartError, parse_secrets};
@@ -35,11 +34,13 @@ use crate::socket::demux::StunDatagram;
 use crate::socket::mux::{BindAddrs, BindError, Mux};
 use crate::socket::paths::PathTable;
 use crate::sources::pool::{self, ConnectFailures, InitialServers, Pool, Server};
-use crate::sources::{MAX_SOURCES, ServerError, Sources, nearest};
+use crate::sources::{MAX_SOURCES, ServerError, Sources};
 use crate::tasks::Runtimes;
 
 /// The seed address of a local server that runs with the default settings.
 const DEFAULT_SEED: &str = "default@127.0.0.1:8080";
+/// The operating system that the node reports along with its version.
+const OS: &str = if cfg!(target_family = "wasm") { "web" } else { std::env::consts::OS };
 /// Capacity of the driver's command queue. Callers wait while it is full.
 const COMMAND_QUEUE: usize = 64;
 /// How long to wait for a previous join attempt to release its UDP port.
@@ -104,6 +105,9 @@ impl Builder {
 
     fn start_boxed(mut self) -> Starting {
         Box::pin(async move {
+            if cfg!(target_family = "wasm") {
+                self.check_page_settings()?;
+            }
             if self.servers.is_empty() && self.sources.is_empty() {
                 tracing::warn!("no seed configured; trying the local server at {DEFAULT_SEED}");
                 self = self.seed(DEFAULT_SEED);
@@ -160,10 +164,11 @@ impl Builder {
             }
             return Err(StartError::NoServer { last: failures.join("; ") });
         }
-        nearest::prefer_nearest(&mut servers, &egress).await;
+        #[cfg(not(target_family = "wasm"))]
+        crate::sources::nearest::prefer_nearest(&mut servers, &egress).await;
         pool::add_known(&mut servers, &self.known_servers, self.insecure_http);
         let has_pass = self.pass.is_some();
-        let proxy = servers.iter().find_map(|server| egress.proxy_for(&server.url.host, true).ok()?);
+        let proxy = servers.iter().find_map(|server| egress.proxy_to(&server.url.host));
         let _runtimes = start_background_thread().await?;
         let (started, driver) = self.assemble(&servers, sources, egress)?;
         let mut stage = started.stage.clone();
@@ -200,11 +205,9 @@ impl Builder {
 
     fn egress(&self) -> Result<Egress, StartError> {
         let mut egress = Egress::new(self.expect == Some(ClusterNetwork::Private));
-        egress.proxy = match self.proxy.as_deref().map(trim) {
-            None => ProxySetting::Environment,
-            Some("") => ProxySetting::None,
-            Some(url) => ProxySetting::Given(url.parse().map_err(|_| StartError::Proxy)?),
-        };
+        if let Some(url) = &self.proxy {
+            egress.set_proxy(url).map_err(|_| StartError::Proxy)?;
+        }
         Ok(egress)
     }
 
@@ -253,7 +256,7 @@ impl Builder {
             expect: self.expect,
             ephemeral: self.pass.is_some() || (self.key_file.is_none() && self.key.is_none()),
             renamable: self.renamable,
-            version: format!("{}+os.{}", env!("CARGO_PKG_VERSION"), std::env::consts::OS),
+            version: format!("{}+os.{OS}", env!("CARGO_PKG_VERSION")),
             backoff: self.backoff,
         };
         let seed = random_seed().map_err(|e| io(&e))?;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use meetpoint_io::time::{Instant, sleep, timeout, timeout_at};
 use parking_lot::Mutex;
 use quinn::{Connection, SendDatagramError};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::quic::congestion::Signals;
 use crate::quic::{DATAGRAM_BUFFER_LEN, MAX_DATAGRAM_LEN};

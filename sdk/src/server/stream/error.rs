@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use meetpoint_proto::id::Fingerprint;
 use thiserror::Error;
+#[cfg(not(target_family = "wasm"))]
 use tokio_tungstenite::tungstenite;
 
 use super::OPEN_TIMEOUT;
@@ -217,6 +218,7 @@ pub enum OpenError {
         status: u16,
     },
     /// The WebSocket handshake failed, for example because the response was not valid HTTP.
+    #[cfg(not(target_family = "wasm"))]
     #[error(
         "failed to open a WebSocket to {server}: {source}; check that a Meetpoint server is running at that \
          address"
@@ -227,6 +229,23 @@ pub enum OpenError {
         /// The underlying WebSocket error.
         r#source: Box<tungstenite::Error>,
     },
+    /// A page's WebSocket did not open. Browsers do not reveal the cause.
+    #[cfg(target_family = "wasm")]
+    #[error("failed to open a WebSocket to {server}: {hint}")]
+    Upgrade {
+        /// The URL of the server.
+        server: ServerUrl,
+        /// The likely causes, and how to find the actual one.
+        hint: String,
+    },
+    /// A page is not allowed to connect to this URL.
+    #[error("cannot connect to {server}: {reason}")]
+    Forbidden {
+        /// The URL of the server.
+        server: ServerUrl,
+        /// The rule that prevents the connection, and how to satisfy it.
+        reason: String,
+    },
 }
 
 impl OpenError {
@@ -236,6 +255,7 @@ impl OpenError {
             self,
             Self::Sealed { .. }
                 | Self::PlainRefused { .. }
+                | Self::Forbidden { .. }
                 | Self::PinMismatch { .. }
                 | Self::Untrusted { .. }
                 | Self::SecretDiffers { .. }
@@ -253,8 +273,9 @@ impl OpenError {
             | Self::SecretUnproven { .. }
             | Self::CaptivePortal { .. }
             | Self::HomeOffline { .. }
-            | Self::Tls { .. }
-            | Self::Upgrade { .. } => true,
+            | Self::Tls { .. } => true,
+            // A page cannot tell whether anything has responded.
+            Self::Upgrade { .. } => !cfg!(target_family = "wasm"),
             _ => false,
         }
     }

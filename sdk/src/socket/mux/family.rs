@@ -35,7 +35,7 @@ pub(super) struct Family {
     socket: RwLock<Option<Arc<UdpSocket>>>,
     /// `None` for a plain socket.
     state: Option<UdpSocketState>,
-    pub(super) local: SocketAddr,
+    local: SocketAddr,
 }
 
 impl Family {
@@ -62,6 +62,10 @@ impl Family {
         let io = UdpSocket::from_std(socket.into())?;
         let local = io.local_addr()?;
         Ok(Self { socket: RwLock::new(Some(Arc::new(io))), state, local })
+    }
+
+    pub(super) fn local_addr(&self) -> Option<SocketAddr> {
+        Some(self.local)
     }
 
     /// The socket, for the time of one call.
