@@ -81,6 +81,9 @@ pub const MEETPOINT_AVOID: u16 = 0xC0F3;
 /// One byte, in a Data indication without DATA: the rate limit that made the relay drop a packet.
 /// It is in the same part of the registry.
 pub const MEETPOINT_RATE_LIMIT: u16 = 0xC0F4;
+/// In a Binding indication between two nodes: an encrypted message that sets up a data channel. It
+/// is in the same part of the registry.
+pub const MEETPOINT_SIGNAL: u16 = 0xC0F5;
 
 /// True for numbers a receiver has to understand (RFC 8489, section 14).
 #[must_use]

@@ -10,7 +10,7 @@ use sha1::Sha1;
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
 
-use crate::message::{ATTRIBUTE_HEADER_LEN, HEADER_LEN};
+use crate::message::{ATTRIBUTE_HEADER_LEN, HEADER_LEN, TransactionId};
 
 /// XORed into FINGERPRINT so that an application's own CRC-32 is not taken for it
 /// (RFC 8489, section 14.7).
@@ -76,6 +76,22 @@ impl IntegrityKey {
         }
     }
 
+    /// Encrypts or decrypts an attribute's value, using the HMAC in counter mode.
+    ///
+    /// The transaction ID is the nonce, so it must be unique for this key. The message still needs
+    /// an integrity attribute. No STUN message starts with the label that is used here, so such an
+    /// attribute never reveals a block of the keystream.
+    pub fn apply_keystream(&self, id: TransactionId, value: &mut [u8]) {
+        const LABEL: [u8; 4] = *b"mpks";
+
+        for (counter, chunk) in (0u32..).zip(value.chunks_mut(self.kind().value_len())) {
+            let block = self.tag(LABEL, &[&id.0[..], &counter.to_be_bytes()].concat());
+            for (byte, mask) in chunk.iter_mut().zip(block.as_ref()) {
+                *byte ^= mask;
+            }
+        }
+    }
+
     /// Checks `value`, found behind `before`. False if its length is not the kind's.
     pub(crate) fn verify(&self, before: &[u8], value: &[u8]) -> bool {
         // `ct_eq` on slices answers false at once for unequal lengths, which are no secret.
@@ -86,7 +102,11 @@ impl IntegrityKey {
     #[inline]
     pub(crate) fn compute(&self, before: &[u8]) -> Tag {
         let head = head_with_length(before, self.kind().value_len());
-        let rest = &before[head.len()..];
+        self.tag(head, &before[head.len()..])
+    }
+
+    #[inline]
+    fn tag(&self, head: [u8; 4], rest: &[u8]) -> Tag {
         match &self.0 {
             Keyed::Sha1(mac) => Tag::Sha1(tag(mac, head, rest).into()),
             Keyed::Sha256(mac) => Tag::Sha256(tag(mac, head, rest).into()),

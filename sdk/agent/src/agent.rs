@@ -14,16 +14,20 @@
 //! * `relays` reacts to changes in relay allocations.
 //! * `relay_choice` helps the server choose between several relays.
 //! * `rendezvous` obtains introductions from peers while the server is offline.
+//! * `data_channels` decides which peers get a WebRTC data channel.
 //! * `detours` selects the peers that may forward traffic to other peers.
 //! * `offers` tells the server which services the node provides.
+//! * `pages` supports nodes in web browsers.
 //! * `recovery` restores paths after an outage.
 //! * `power` saves power while the node is idle, dormant or suspended.
 
 mod access;
+mod data_channels;
 mod detours;
 mod head_start;
 mod membership;
 mod offers;
+mod pages;
 mod peers;
 mod power;
 mod rate_limits;
@@ -51,6 +55,7 @@ use crate::api::{Base, CandidatePair, Config, Event, Input, Output, ServerRank, 
 use crate::backoff::Backoff;
 use crate::control::{Control, Step, WelcomeInfo};
 use crate::counters::Counters;
+use crate::data_channel::DataChannelEnd;
 use crate::env::Env;
 use crate::leases::Leases;
 use crate::nat::{self, Nat};
@@ -138,6 +143,8 @@ pub struct Agent {
     rendezvous: Rendezvous,
     /// How long a detour has to be quicker before it is taken. `None`: detours are off.
     detours: Option<Duration>,
+    /// The driver's implementation of data channels, if it has one.
+    data_channel_end: Option<DataChannelEnd>,
     power: PowerState,
     timers: Timers<Timer>,
 }
@@ -196,6 +203,7 @@ impl Agent {
             revoked: BTreeMap::new(),
             rendezvous: Rendezvous::default(),
             detours: None,
+            data_channel_end: None,
             power: PowerState::default(),
             timers: Timers::new(),
         }
@@ -236,7 +244,7 @@ impl Agent {
     /// The port of the relay's STUN server, if it does not answer over UDP.
     #[must_use]
     pub fn blocked_udp_port(&self) -> Option<u16> {
-        self.relays.home.blocked_udp_port()
+        if self.env.is_page { None } else { self.relays.home.blocked_udp_port() }
     }
 
     /// Whether the server has listed a relay that this node can use.
@@ -319,6 +327,9 @@ impl Agent {
             }
             Input::Datagram { socket, source, payload } => self.datagram(now, socket, source, payload),
             Input::Stream { stream, open } => self.on_stream_changed(now, stream, open),
+            Input::DataChannel { peer, id, event } => {
+                self.feed_path(now, peer, path::Input::DataChannel { id, event });
+            }
             Input::ProbeOpened { port } => self.nat.probe_opened(&mut self.env, now, port),
             Input::SocketsOpened { first, count } => self.on_sockets_opened(now, first, count),
             Input::Connect { request, peer, wait } => self.connect(now, request, peer, wait),
@@ -494,6 +505,7 @@ impl Agent {
                 self.on_late_candidates(now, ticket, &candidates);
             }
             ServerMessage::Relays { servers, closed } => self.relays_listed(now, servers, closed),
+            ServerMessage::MemberRelay(access) => self.on_member_relay(now, *access),
             ServerMessage::RelayChoice { peer, relays } => {
                 self.feed_path(now, peer, path::Input::RelayChoice(relays));
             }
@@ -570,6 +582,7 @@ impl Agent {
                 self.handle_check_response(now, pair(Base::Extra(number)), &datagram);
             }
             (Socket::Main, Class::Request) => self.handle_check(now, pair(Base::Main), &datagram),
+            (Socket::Main, _) if datagram.is_signal() => self.handle_signal(now, pair(Base::Main), &datagram),
             (Socket::Main, Class::Indication) => self.nat.dialled_back(env, now, source.ip(), &datagram),
             (Socket::Main, Class::Success | Class::Error) => {
                 if !self.nat.heard(env, network, now, source, &datagram) {
@@ -584,7 +597,13 @@ impl Agent {
             (Socket::Carrier(carrier), Class::Success | Class::Error) => {
                 self.handle_check_response(now, pair(Base::Carrier(carrier)), &datagram);
             }
-            (Socket::Extra(_) | Socket::Carrier(_), _) => {
+            (Socket::DataChannel(id), Class::Request) => {
+                self.handle_check(now, pair(Base::DataChannel(id)), &datagram);
+            }
+            (Socket::DataChannel(id), Class::Success | Class::Error) => {
+                self.handle_check_response(now, pair(Base::DataChannel(id)), &datagram);
+            }
+            (Socket::Extra(_) | Socket::Carrier(_) | Socket::DataChannel(_), _) => {
                 self.env.counters.unsolicited += 1;
             }
         }

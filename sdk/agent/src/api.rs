@@ -21,6 +21,7 @@ use meetpoint_proto::{
     NatBehavior, NetworkClass, NetworkType, NodeId, NodeName,
 };
 
+use crate::data_channel::{DataChannelCommand, DataChannelEvent, DataChannelId};
 pub use lease::{LeaseNews, LeaseWish};
 pub use power::Power;
 pub use room::RoomNews;
@@ -46,6 +47,8 @@ pub enum Socket {
     /// Another peer, which carries datagrams between this node and a third one. The far end is then the
     /// [`SyntheticAddr`](crate::SyntheticAddr) of the third one.
     Carrier(NodeId),
+    /// A WebRTC data channel. The far end is the peer's [`SyntheticAddr`](crate::SyntheticAddr).
+    DataChannel(DataChannelId),
 }
 
 /// Names a connection to the relay; never used twice.
@@ -91,6 +94,8 @@ pub enum Base {
     Relay(AllocationId),
     /// Another peer, which carries datagrams to this one: a detour.
     Carrier(NodeId),
+    /// A WebRTC data channel. The far end is the peer's [`SyntheticAddr`](crate::SyntheticAddr).
+    DataChannel(DataChannelId),
 }
 
 /// A path to a peer (RFC 8445, section 4). One peer may be reached at one address from several bases, and from one base at
@@ -272,6 +277,15 @@ pub enum Input<'a> {
         stream: StreamId,
         /// Whether it is open.
         open: bool,
+    },
+    /// A channel that [`Output::DataChannel`] has opened has changed.
+    DataChannel {
+        /// The peer.
+        peer: NodeId,
+        /// The channel.
+        id: DataChannelId,
+        /// The change.
+        event: DataChannelEvent,
     },
     /// The probe socket that [`Output::OpenProbe`] asked for is there, or could not be made.
     ProbeOpened {
@@ -487,6 +501,15 @@ pub enum Output {
     CloseStream {
         /// The stream.
         stream: StreamId,
+    },
+    /// Open, connect or close a WebRTC data channel.
+    DataChannel {
+        /// The peer.
+        peer: NodeId,
+        /// The channel.
+        id: DataChannelId,
+        /// The action.
+        command: DataChannelCommand,
     },
     /// Data on this pair goes in this channel from now on; `None`: the pair is gone. [`Output::Path`] and [`Output::Hear`]
     /// follow the channel that their pair needs.

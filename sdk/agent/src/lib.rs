@@ -64,6 +64,7 @@ mod api;
 mod backoff;
 mod control;
 mod counters;
+pub mod data_channel;
 mod env;
 mod keepalive;
 mod leases;

@@ -29,6 +29,8 @@
 //! 6. The path is finished when it has no pairs and no tickets left ([`PathAgent::is_finished`]).
 //!    Its owner decides whether to request a new introduction.
 //!
+//! If either node is a page, the only possible direct pair is a [`data_channel`].
+//!
 //! # Invariants
 //!
 //! * Nothing is sent to a peer without a ticket, and the per-address rate limit in [`pace`] is
@@ -41,6 +43,7 @@
 mod black_hole;
 mod checks;
 mod context;
+mod data_channel;
 mod detours;
 mod guesses;
 mod keys;
@@ -50,6 +53,7 @@ mod plan;
 mod predict;
 mod punch;
 mod relay_choice;
+mod signaling;
 mod sockets;
 #[cfg(test)]
 mod tests;
@@ -66,10 +70,13 @@ use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, BackoffConfig, Base, CandidatePair, DataLoss, Path, PathKind};
 use crate::backoff::Backoff;
+use crate::data_channel::{DataChannelCommand, DataChannelEvent, DataChannelId};
 use crate::small::{SmallMap, SmallTimers};
 use crate::stun::Datagram;
 use black_hole::Detector;
 pub(crate) use context::{Allocation, Allocations, Budget, Context};
+use data_channel::Channels;
+pub(crate) use data_channel::{ChannelParams, Targets};
 use detours::Detours;
 use keys::Keys;
 pub(crate) use keys::{TicketKeys, senders};
@@ -131,6 +138,12 @@ pub(crate) enum Input<'a> {
     Check { pair: CandidatePair, ticket: TicketId, check: &'a Datagram<'a> },
     /// A response to one of this path's checks has arrived.
     CheckResponse { pair: CandidatePair, response: &'a Datagram<'a> },
+    /// The latest introduction allows a data channel.
+    ChannelParams(ChannelParams),
+    /// The peer sent a signal, which [`PathAgent::authenticate`] has matched to this ticket.
+    Signal { pair: CandidatePair, ticket: TicketId, message: &'a Datagram<'a> },
+    /// The driver reports a change of a data channel.
+    DataChannel { id: DataChannelId, event: DataChannelEvent },
     /// The driver has opened `count` of the sockets requested by [`Output::OpenSockets`].
     SocketsOpened { ticket: TicketId, first: u16, count: u16 },
     /// A relay has granted this node a new allocation.
@@ -195,6 +208,8 @@ pub(crate) enum Output {
     /// Open `count` extra sockets for port guessing, after closing any unused sockets from earlier
     /// attempts. If `count` is zero, the guesses are sent from the main socket.
     OpenSockets { first: u16, count: u16, ipv6: bool },
+    /// Open, connect or close a data channel.
+    DataChannel { id: DataChannelId, command: DataChannelCommand },
     /// Send data on this path from now on. `None` means that no pair is left.
     Path(Option<Path>),
     /// Accept the peer's data on this pair as well.
@@ -260,6 +275,10 @@ enum Timer {
     RelayReport,
     MissingRelay,
     FailedRelays,
+    Signal,
+    ChannelCheck,
+    ChannelDeadline,
+    ChannelBackoff,
 }
 
 /// The state machine for the path to one peer.
@@ -276,6 +295,8 @@ pub(crate) struct PathAgent {
     /// The peer's private addresses that have already been checked from the current network.
     tried_private: Vec<SocketAddr>,
     detours: Detours,
+    /// Set if the path can use a data channel.
+    channels: Option<Box<Channels>>,
     relay_choice: RelayChoice,
     /// Set while the path is relayed and is trying to become direct.
     upgrade_backoff: Option<Backoff>,
@@ -305,6 +326,7 @@ impl PathAgent {
             tried_private: Vec::new(),
             detector: Detector::default(),
             detours: Detours::default(),
+            channels: None,
             relay_choice: RelayChoice::default(),
             upgrade_backoff: None,
             is_held: false,
@@ -321,6 +343,14 @@ impl PathAgent {
         match input {
             Input::Introduced(introduced) => self.on_introduced(now, cx, *introduced),
             Input::Relayed { ticket, remotes } => self.on_relayed_candidates(now, cx, ticket, remotes),
+            Input::ChannelParams(params) => self.set_channel_params(now, cx, params),
+            Input::Signal { pair, ticket, message } => self.on_signal(now, cx, pair, ticket, message),
+            Input::DataChannel { id, event } => self.on_channel_event(now, cx, id, event),
+            Input::Check { pair, .. } | Input::CheckResponse { pair, .. }
+                if self.is_foreign_channel(pair) =>
+            {
+                cx.counters.unsolicited += 1;
+            }
             Input::Check { pair, ticket, check } => self.on_check(now, cx, pair, ticket, check),
             Input::CheckResponse { pair, response } => self.on_check_response(now, cx, pair, response),
             Input::SocketsOpened { ticket, first, count } => {
@@ -347,8 +377,12 @@ impl PathAgent {
                 self.tried_private.clear();
                 self.retry_relays();
                 self.restart_upgrades(now);
+                self.reset_channel_backoff();
             }
-            Input::Restrict => self.restrict(now, cx),
+            Input::Restrict => {
+                self.restrict(now, cx);
+                self.restrict_channel(cx);
+            }
             Input::Carriers { carriers, after } => self.set_carriers(now, cx, carriers, after),
             Input::RelayChoice(relays) => self.relays_chosen(now, cx, relays),
             Input::NewRelays => self.retry_relays(),
@@ -369,11 +403,11 @@ impl PathAgent {
                 self.pairs.mark_busy(now);
                 self.validate_reused(now, cx);
             }
-            Input::Release => self.release(),
+            Input::Release => self.release(cx),
             Input::IntroductionFailed => self.schedule_upgrade(now, cx),
             Input::Revoked => {
                 self.end_all_tickets(now, cx);
-                self.release();
+                self.release(cx);
             }
         }
 
@@ -396,6 +430,9 @@ impl PathAgent {
                 Timer::MissingRelay => self.seek_relays(now),
                 Timer::FailedRelays => self.retry_relays(),
                 Timer::Detours => self.measure_detours(now, cx),
+                Timer::ChannelDeadline => self.fail_channel(now, cx),
+                // `review_channel` takes the step that each of these timers has delayed.
+                Timer::Signal | Timer::ChannelCheck | Timer::ChannelBackoff => {}
             }
 
             self.reconcile(now, cx);
@@ -497,6 +534,7 @@ impl PathAgent {
     /// Brings reports and timers up to date after an input or timeout, and cleans up if the path
     /// has finished.
     fn reconcile(&mut self, now: Instant, cx: &mut Context<'_>) {
+        self.review_channel(now, cx);
         self.review_relays(now, cx);
         self.report_black_holes(now);
 
@@ -607,7 +645,7 @@ impl PathAgent {
     }
 
     /// Drops all pairs without reporting the path as lost.
-    fn release(&mut self) {
+    fn release(&mut self, cx: &mut Context<'_>) {
         self.upgrade_backoff = None;
         self.timers.set(Timer::Upgrade, None);
         self.is_held = false;
@@ -615,6 +653,7 @@ impl PathAgent {
         if self.pairs.retain(|_| false) == Change::Lost {
             self.push(Output::Path(None));
         }
+        self.close_channel(cx);
     }
 
     /// Schedules the next attempt to upgrade a relayed path to a direct one.

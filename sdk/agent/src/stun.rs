@@ -160,6 +160,18 @@ impl<'a> Datagram<'a> {
         AVOIDANCE_CODES.into_iter().find(|(_, code)| value == [*code]).map(|(avoidance, _)| avoidance)
     }
 
+    /// Returns whether this message sets up a data channel.
+    pub(crate) fn is_signal(&self) -> bool {
+        self.class() == Class::Indication && self.message.attribute(attr::MEETPOINT_SIGNAL).is_some()
+    }
+
+    /// Decrypts the signal in a message that has been verified with `key`.
+    pub(crate) fn signal(&self, key: &Key) -> Option<Vec<u8>> {
+        let mut value = self.message.attribute(attr::MEETPOINT_SIGNAL)?.to_vec();
+        key.0.apply_keystream(self.id().0, &mut value);
+        Some(value)
+    }
+
     /// The reflexive address.
     pub(crate) fn mapped(&self) -> Option<SocketAddr> {
         self.address(attr::XOR_MAPPED_ADDRESS)
@@ -348,6 +360,15 @@ pub(crate) fn padded_check(
     let padding = len.saturating_sub(check(id, name, key, avoidance).len() + ATTRIBUTE_HEADER_LEN);
     let mut writer = start_avoiding(Class::Request, id, avoidance);
     writer.attribute(attr::PADDING, &vec![0; padding]);
+    finish_check(writer, name, key)
+}
+
+/// An indication with an encrypted signal. It is authenticated in the same way as a check.
+pub(crate) fn signal(id: TransactionId, name: CheckName<'_>, key: &Key, mut value: Vec<u8>) -> Vec<u8> {
+    key.0.apply_keystream(id.0, &mut value);
+
+    let mut writer = start(Class::Indication, id);
+    writer.attribute(attr::MEETPOINT_SIGNAL, &value);
     finish_check(writer, name, key)
 }
 

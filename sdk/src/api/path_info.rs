@@ -17,7 +17,7 @@ pub struct PathInfo {
     /// The address from which the peer's packets arrive.
     ///
     /// On a direct path, this is the address of the peer or its NAT. On a detour, it is the address
-    /// of the forwarding node.
+    /// of the forwarding node. In a page, it is `0.0.0.0:0` if the browser hides the address.
     pub remote: SocketAddr,
     /// The round-trip time measured by the latest connectivity check, or an estimate if no check
     /// has completed yet.

@@ -34,17 +34,7 @@ impl Driver {
                     self.channel = None;
                     self.channel_number += 1;
                 }
-                Output::SendControl(mut message) => {
-                    if let ClientMessage::Connect { peer, traceparent, .. } = &mut message {
-                        *traceparent = self.parts.shared.traced_connects.of(peer);
-                    }
-                    if self.channel.as_ref().is_some_and(|channel| !channel.send(message)) {
-                        // The channel is stuck. To the agent it is closed.
-                        self.channel = None;
-                        self.channel_number += 1;
-                        self.feed(Input::ControlClosed);
-                    }
-                }
+                Output::SendControl(message) => self.send_control(message),
                 Output::Transmit { socket, to, payload, ttl } => self.transmit(socket, to, &payload, ttl),
                 Output::OpenSockets { first, count, ipv6 } => {
                     let count = self.parts.mux.punch_sockets().open(first, count, ipv6, &self.tasks);
@@ -70,6 +60,7 @@ impl Driver {
                 Output::CloseSurvey => self.survey = None,
                 Output::OpenStream { stream, to, transport } => self.open_stream(stream, to, transport),
                 Output::CloseStream { stream } => self.parts.mux.streams().close(stream),
+                Output::DataChannel { peer, id, command } => self.command_data_channel(peer, id, command),
                 Output::Channel { pair, channel } => self.parts.mux.paths().set_channel(pair, channel),
                 Output::Path { peer, path } => {
                     self.path(peer, path);
@@ -125,6 +116,19 @@ impl Driver {
             Channel::open(options, polling_first, self.channel_number, self.control_events.clone());
         self.spawn("control channel", task);
         self.channel = Some(channel);
+    }
+
+    fn send_control(&mut self, mut message: ClientMessage) {
+        if let ClientMessage::Connect { peer, traceparent, .. } = &mut message {
+            *traceparent = self.parts.shared.traced_connects.of(peer);
+        }
+
+        if self.channel.as_ref().is_some_and(|channel| !channel.send(message)) {
+            // The channel is stuck. To the agent it is closed.
+            self.channel = None;
+            self.channel_number += 1;
+            self.feed(Input::ControlClosed);
+        }
     }
 
     fn try_server(&self, server: usize) {
@@ -190,6 +194,10 @@ impl Driver {
                 let is_sent = self.parts.mux.streams().send(stream, payload.into());
                 if is_sent { Ok(()) } else { Err(io::ErrorKind::NotConnected.into()) }
             }
+            (Socket::DataChannel(id), _) => {
+                self.parts.mux.data_channels().send(&self.parts.mux, id, payload, payload.len());
+                Ok(())
+            }
             (Socket::Carrier(carrier), _) => match SyntheticAddr::from_socket_addr(to) {
                 Some(peer) => self.parts.mux.send_by(&carrier, peer, payload),
                 None => Ok(()),
@@ -213,7 +221,7 @@ impl Driver {
         tracing::trace!(%peer, remote = %path.pair.remote, kind = ?path.kind, "path changed");
         let extra = match path.pair.base {
             Base::Extra(number) => Some(number),
-            Base::Main | Base::Relay(_) | Base::Carrier(_) => None,
+            Base::Main | Base::Relay(_) | Base::Carrier(_) | Base::DataChannel(_) => None,
         };
         self.parts.mux.punch_sockets().carry(path.pair.remote, extra);
         self.accept_from(peer, path.pair);
@@ -226,6 +234,10 @@ impl Driver {
         let mut info = PathInfo::from(path);
         if let Some(carrier) = info.detour.and_then(|detour| self.parts.shared.path(&detour.through)) {
             info.remote = carrier.borrow().remote;
+        }
+        if let Base::DataChannel(id) = path.pair.base {
+            let hidden = SocketAddr::from(([0; 4], 0));
+            info.remote = self.parts.mux.data_channels().remote_addr(id).unwrap_or(hidden);
         }
         let permit = self.parts.agent.peer_permit(&peer);
         self.parts.shared.set_path(peer, identity, permit, info, self.parts.agent.black_hole(&peer));

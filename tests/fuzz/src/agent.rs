@@ -119,7 +119,7 @@ impl Harness {
             let is_fine = match socket {
                 // No introduction of this target names a window, so nothing is guessed; and nothing is relayed by a
                 // stream or another peer.
-                Socket::Extra(_) | Socket::Stream(_) | Socket::Carrier(_) => false,
+                Socket::Extra(_) | Socket::Stream(_) | Socket::Carrier(_) | Socket::DataChannel(_) => false,
                 Socket::Main => self.allowed.contains(&unmapped(to)),
                 Socket::Probe | Socket::Survey => {
                     SOURCES[..3].iter().any(|server| rig::addr(server).ip() == to.ip())

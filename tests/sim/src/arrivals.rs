@@ -121,9 +121,12 @@ impl World {
         if payload.starts_with(DATA) {
             let base = match socket {
                 Socket::Extra(number) => Base::Extra(number),
-                Socket::Main | Socket::Probe | Socket::Survey | Socket::Stream(_) | Socket::Carrier(_) => {
-                    Base::Main
-                }
+                Socket::Main
+                | Socket::Probe
+                | Socket::Survey
+                | Socket::Stream(_)
+                | Socket::Carrier(_)
+                | Socket::DataChannel(_) => Base::Main,
             };
             return self.quic_packet(index, CandidatePair { base, remote: from }, payload);
         }

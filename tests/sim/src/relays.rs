@@ -224,6 +224,7 @@ impl World {
         let direct = match pair.base {
             Base::Main => Some(Socket::Main),
             Base::Extra(number) => Some(Socket::Extra(number)),
+            Base::DataChannel(_) => unreachable!("simulated nodes have no data channels"),
             Base::Carrier(carrier) => return self.carry(node, carrier, pair.remote, packet.to_vec()),
             Base::Relay(_) => None,
         };

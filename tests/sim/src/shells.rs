@@ -97,6 +97,7 @@ impl World {
                 Output::Membership(_) | Output::MapPort { .. } | Output::Lease { .. } => {}
                 Output::FetchPass | Output::Permit { .. } | Output::Rules(_) | Output::Room { .. } => {}
                 Output::RateLimited { .. } | Output::RelayQuota { .. } | Output::ChannelRequested { .. } => {}
+                Output::DataChannel { .. } => unreachable!("simulated nodes have no data channels"),
                 Output::Event(event) => self.event(index, &event),
                 Output::Ended(ended) => self.nodes[index].over = Some(ended),
             }
@@ -365,6 +366,7 @@ pub(super) fn cluster(place: ServerLocation) -> ClusterConfig {
         home: None,
         open_join: false,
         admit_relayed: false,
+        origins: Vec::new(),
         stun: vec![server],
     }
 }

@@ -49,7 +49,7 @@ impl World {
         let node = &mut self.nodes[index];
         let (port, count) = match socket {
             Socket::Main => (node.main_port, &mut node.sent[0]),
-            Socket::Probe | Socket::Stream(_) | Socket::Carrier(_) => {
+            Socket::Probe | Socket::Stream(_) | Socket::Carrier(_) | Socket::DataChannel(_) => {
                 (node.probe.unwrap_or(0), &mut node.sent[1])
             }
             Socket::Survey => (node.survey.unwrap_or(0), &mut node.sent[1]),
@@ -131,7 +131,7 @@ impl World {
         let is_fine = match socket {
             Socket::Survey => (is_seed || primaries.contains(&to)) && node.survey.is_some() && !is_inside,
             Socket::Probe => (is_server || is_own) && node.probe.is_some() && !is_inside,
-            Socket::Stream(_) | Socket::Carrier(_) => !is_inside,
+            Socket::Stream(_) | Socket::Carrier(_) | Socket::DataChannel(_) => !is_inside,
             Socket::Main if is_relayed(to) => node.may_send.contains(&to) && !is_inside,
             Socket::Main if to == nearby || is_seed => !is_inside,
             Socket::Main if is_server => primaries.contains(&to) && !is_inside,

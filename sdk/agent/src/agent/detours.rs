@@ -23,7 +23,7 @@ impl Agent {
     /// quicker.
     pub(super) fn look_for_detours(&mut self, now: Instant) {
         self.timers.set(Timer::Detours, self.detours.map(|_| now + SEARCH_INTERVAL));
-        let direct = self.peers.iter().filter(|(_, peer)| peer.is_direct());
+        let direct = self.peers.iter().filter(|(_, peer)| peer.is_direct() && !peer.path.uses_data_channel());
         let mut near: Vec<(Duration, NodeId)> =
             direct.filter_map(|(id, peer)| Some((peer.path.smoothed_rtt()?, *id))).collect();
         near.sort_unstable();

@@ -15,8 +15,8 @@ use meetpoint_proto::access::Permit;
 use meetpoint_proto::certificate::CertificateError;
 use meetpoint_proto::name::means_node;
 use meetpoint_proto::wire::{
-    Candidate, CandidateKind, CertificateText, ClientMessage, Introduction, MAX_RELAY_CANDIDATES, Refusal,
-    RevocationText, TicketOutcome,
+    Candidate, CandidateKind, CertificateText, ClientMessage, Introduction, MAX_RELAY_CANDIDATES,
+    MEMBER_RELAY_IP, Refusal, RevocationText, TicketOutcome,
 };
 use meetpoint_proto::{Capability, Certificate, Code, NodeId, NodeName, Revocation, TicketId, addr};
 use web_time::{Duration, Instant};
@@ -211,6 +211,7 @@ impl Agent {
     ) {
         let permit = self.permit_after(&introduction);
         let ticket = introduction.ticket;
+        let channel_params = self.channel_params(certificate.node, &introduction);
 
         for number in self.requests.mismatched(&introduction.requests, certificate) {
             let refusal = Refusal::new(Code::BadCertificate)
@@ -261,6 +262,9 @@ impl Agent {
 
         self.set_permit(now, id, permit);
         self.feed_path(now, id, Input::Introduced(Box::new(introduced)));
+        if let Some(params) = channel_params {
+            self.feed_path(now, id, Input::ChannelParams(params));
+        }
     }
 
     /// Adds candidates that arrive while a ticket is active. Only relayed addresses can arrive
@@ -281,12 +285,23 @@ impl Agent {
     /// Routes an incoming connectivity check to the sending peer's path. Checks that cannot be
     /// authenticated are dropped.
     pub(super) fn handle_check(&mut self, now: Instant, pair: CandidatePair, check: &Datagram<'_>) {
-        let may_respond = matches!(pair.base, Base::Carrier(_)) || self.network.may_answer(pair.remote);
+        let may_respond = matches!(pair.base, Base::Carrier(_) | Base::DataChannel(_))
+            || (matches!(pair.base, Base::Relay(_)) && pair.remote.ip() == MEMBER_RELAY_IP)
+            || self.network.may_answer(pair.remote);
 
         if may_respond && let Some((peer, ticket)) = self.authenticate_check(check) {
             self.feed_path(now, peer, Input::Check { pair, ticket, check });
         } else {
             self.env.counters.checks_refused += 1;
+        }
+    }
+
+    /// Routes a signal for a data channel to the sending peer's path.
+    pub(super) fn handle_signal(&mut self, now: Instant, pair: CandidatePair, message: &Datagram<'_>) {
+        let may_respond = pair.base != Base::Main || self.network.may_answer(pair.remote);
+
+        if may_respond && let Some((peer, ticket)) = self.authenticate_check(message) {
+            self.feed_path(now, peer, Input::Signal { pair, ticket, message });
         }
     }
 
@@ -384,6 +399,9 @@ impl Agent {
                 self.bind_channel(now, peer, pair, allows_head_start);
             }
             PathOutput::OpenSockets { first, count, ipv6 } => self.open_sockets(first, count, ipv6),
+            PathOutput::DataChannel { id, command } => {
+                self.env.push(Output::DataChannel { peer, id, command });
+            }
             PathOutput::Path(path) => self.env.push(Output::Path { peer, path }),
             PathOutput::AcceptFrom(pair) => self.env.push(Output::Hear { peer, pair }),
             PathOutput::Lost { is_held } => {
@@ -465,6 +483,9 @@ impl Agent {
             }
             Base::Relay(id) => {
                 self.relays.for_allocation(id).send(now, &mut self.env, id, pair.remote, &payload);
+            }
+            Base::DataChannel(id) => {
+                self.env.transmit(now, Socket::DataChannel(id), pair.remote, payload, ttl);
             }
             Base::Carrier(carrier) => {
                 self.env.transmit(now, Socket::Carrier(carrier), pair.remote, payload, ttl);

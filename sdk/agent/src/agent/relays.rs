@@ -313,7 +313,7 @@ impl Agent {
         match datagram.class() {
             Class::Request => self.handle_check(now, pair, &datagram),
             Class::Success | Class::Error => self.handle_check_response(now, pair, &datagram),
-            Class::Indication => {}
+            Class::Indication => self.handle_signal(now, pair, &datagram),
         }
     }
 }

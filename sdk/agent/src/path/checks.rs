@@ -37,7 +37,7 @@ impl PathAgent {
         to: CandidatePair,
     ) -> Result<(), Instant> {
         let pacer = match to.base {
-            Base::Main | Base::Extra(_) => &mut cx.budget.direct,
+            Base::Main | Base::Extra(_) | Base::DataChannel(_) => &mut cx.budget.direct,
             Base::Relay(_) | Base::Carrier(_) => &mut cx.budget.relayed,
         };
 
@@ -144,6 +144,7 @@ impl PathAgent {
         }
         let is_passive = self.tickets.get(&ticket).is_some_and(Punch::is_passive);
         let is_direct = self.pairs.kind_of(pair) == PathKind::Direct;
+        let is_data_channel = matches!(pair.base, Base::DataChannel(_));
 
         let change = self.pairs.set_peer_avoidance(pair, check.avoidance());
         self.report_change(cx, change);
@@ -154,7 +155,7 @@ impl PathAgent {
 
         // A passive node has not sent anything with this ticket, so the check may be unsolicited.
         // Only the path's owner knows whether the node sent to this address earlier.
-        if is_passive && is_direct {
+        if is_passive && is_direct && !is_data_channel {
             self.push(Output::Unsolicited { ticket, from: pair.remote.ip() });
         }
         if self.pairs.accept_from(pair) && cx.is_ready(pair) {
@@ -171,7 +172,9 @@ impl PathAgent {
         } else if is_wanted {
             // If this check is rate-limited or lost, the peer's next check triggers another one.
             let _ = self.send_check(now, cx, ticket, pair);
-            self.validate_after_peer_check(now, cx, pair);
+            if !is_data_channel {
+                self.validate_after_peer_check(now, cx, pair);
+            }
         } else if is_direct && !is_selected && self.black_hole().is_none() {
             // The peer may have moved back to a previous address. Checks on relayed pairs do not
             // indicate this, because the peer sends those periodically anyway.

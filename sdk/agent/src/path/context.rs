@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::addr::{self, AddressClass};
+use meetpoint_proto::wire::MEMBER_RELAY_IP;
 use meetpoint_proto::{NodeId, TicketId};
 use rand_chacha::ChaCha20Rng;
 use web_time::{Duration, Instant};
@@ -42,7 +43,7 @@ impl Context<'_> {
     /// True if the shell can send and take data on this pair.
     pub(super) fn is_ready(&self, pair: CandidatePair) -> bool {
         match pair.base {
-            Base::Main | Base::Extra(_) | Base::Carrier(_) => true,
+            Base::Main | Base::Extra(_) | Base::Carrier(_) | Base::DataChannel(_) => true,
             Base::Relay(_) => self.allocations.channels.contains(&pair),
         }
     }
@@ -56,6 +57,8 @@ pub(crate) struct Budget {
     pub(super) relayed: Pacer,
     pub(crate) sent: SentChecks,
     pub(crate) sockets: Sockets,
+    /// The number in the most recent data channel ID.
+    pub(super) last_data_channel: u32,
 }
 
 /// A check that may still be answered.
@@ -145,7 +148,8 @@ impl Allocations {
             AddressClass::Public => true,
             // A test server's relay forwards between its own loopback addresses.
             AddressClass::Loopback => self.is_relay(remote),
-            AddressClass::Private | AddressClass::Special => false,
+            AddressClass::Special => remote.ip() == MEMBER_RELAY_IP && self.is_relay(remote),
+            AddressClass::Private => false,
         };
         let reaches = move |allocation: &Allocation| {
             is_routable && !allocation.is_retiring && allocation.reaches[usize::from(remote.is_ipv6())]
@@ -158,7 +162,7 @@ impl Allocations {
     pub(super) fn via(&self, pair: CandidatePair) -> Via {
         let own = match pair.base {
             Base::Relay(id) => self.relays.get(&id).copied(),
-            Base::Main | Base::Extra(_) | Base::Carrier(_) => None,
+            Base::Main | Base::Extra(_) | Base::Carrier(_) | Base::DataChannel(_) => None,
         };
         Via([own, self.keys.get(&pair.remote.ip()).copied()])
     }
@@ -175,7 +179,7 @@ impl Allocations {
     pub(super) fn outlives_mapping(&self, base: Base) -> bool {
         match base {
             Base::Relay(_) => self.get(base).is_some_and(|allocation| allocation.is_mobile),
-            Base::Main | Base::Extra(_) | Base::Carrier(_) => true,
+            Base::Main | Base::Extra(_) | Base::Carrier(_) | Base::DataChannel(_) => true,
         }
     }
 

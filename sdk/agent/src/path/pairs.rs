@@ -223,6 +223,7 @@ impl Pairs {
     /// not one of the peer's relayed addresses.
     pub(super) fn kind_of(&self, pair: CandidatePair) -> PathKind {
         match pair.base {
+            Base::DataChannel(_) => PathKind::Direct,
             Base::Main | Base::Extra(_) if !self.relays.contains(&pair.remote) => PathKind::Direct,
             Base::Main | Base::Extra(_) | Base::Relay(_) | Base::Carrier(_) => PathKind::Relayed,
         }
@@ -277,6 +278,11 @@ impl Pairs {
     fn is_direct_stable(&self, now: Instant) -> bool {
         self.direct_since.is_some_and(|since| now >= since + RELAY_STANDBY_TIME)
             && !self.is_selected_avoided()
+            && !self.is_data_channel_selected()
+    }
+
+    pub(super) fn is_data_channel_selected(&self) -> bool {
+        self.selected.is_some_and(|pair| matches!(pair.base, Base::DataChannel(_)))
     }
 
     /// Returns the time at which the next consent check is due.
@@ -645,7 +651,7 @@ impl Pairs {
     pub(super) fn extra_sockets(&self) -> impl Iterator<Item = u16> + '_ {
         self.valid.keys().chain(&self.inbound).filter_map(|pair| match pair.base {
             Base::Extra(number) => Some(number),
-            Base::Main | Base::Relay(_) | Base::Carrier(_) => None,
+            Base::Main | Base::Relay(_) | Base::Carrier(_) | Base::DataChannel(_) => None,
         })
     }
 

@@ -1,5 +1,7 @@
 //! Two paths that find each other through small NATs, without a server and without the rest of the node.
 
+mod data_channel;
+
 use meetpoint_proto::wire::CandidateKind;
 use meetpoint_proto::{Filtering, Mapping, NatBehavior, TicketKey};
 use rand_chacha::ChaCha20Rng;
@@ -10,6 +12,7 @@ use crate::api::{Base, Interface};
 use crate::counters::Counters;
 use crate::network::{Network, Reach};
 use crate::stun::{Class, Key};
+use crate::synthetic::SyntheticAddr;
 use crate::testing::start_of_time;
 
 /// The delay from one node to the other.
@@ -41,6 +44,7 @@ struct Node {
     selected: Option<Path>,
     introductions: usize,
     losses: usize,
+    channel: data_channel::End,
 }
 
 impl Node {
@@ -70,6 +74,7 @@ impl Node {
             selected: None,
             introductions: 0,
             losses: 0,
+            channel: data_channel::End::default(),
         }
     }
 
@@ -204,6 +209,7 @@ impl World {
                     let (from, trips) = match pair.base {
                         Base::Relay(_) => (node.relayed_addr(), 2),
                         Base::Main | Base::Extra(_) => (node.leave(pair.remote), 1),
+                        Base::DataChannel(_) => (SyntheticAddr::of(&node.id).socket_addr(), 1),
                         Base::Carrier(_) => panic!("there is no third node"),
                     };
                     self.packets.push(Packet { at: self.now + TRIP * trips, from, to: pair.remote, payload });
@@ -214,6 +220,7 @@ impl World {
                         self.tell(at, Input::Channel { pair, is_bound: true });
                     }
                 }
+                Output::DataChannel { id, command } => self.command_channel(at, id, command),
                 Output::Path(path) => node.selected = path,
                 Output::Lost { .. } => node.losses += 1,
                 Output::Introduce(Reason::Roam) => node.introductions += 1,
@@ -230,10 +237,11 @@ impl World {
                 packet.to.ip() == node.observed().ip() && node.lets_in(packet.to.port(), packet.from);
             let fits =
                 packet.payload.len() <= self.direct_mtu || packet.from.ip() == node.relayed_addr().ip();
-            if !(is_relayed || (is_let_in && fits)) {
+            let channel = self.channel_base(at, packet);
+            if !(channel.is_some() || is_relayed || (is_let_in && fits)) {
                 continue;
             }
-            let base = if is_relayed { Base::Relay(ALLOCATION) } else { Base::Main };
+            let base = if is_relayed { Base::Relay(ALLOCATION) } else { channel.unwrap_or(Base::Main) };
             let pair = CandidatePair { base, remote: packet.from };
             let datagram = Datagram::parse(&packet.payload).expect("a STUN message");
             if datagram.class() == Class::Request {
@@ -242,6 +250,9 @@ impl World {
                 if let Some(ticket) = node.path.authenticate(&datagram) {
                     self.tell(at, Input::Check { pair, ticket, check: &datagram });
                 }
+            } else if datagram.is_signal() {
+                let ticket = node.path.authenticate(&datagram).expect("a known ticket");
+                self.tell(at, Input::Signal { pair, ticket, message: &datagram });
             } else {
                 self.tell(at, Input::CheckResponse { pair, response: &datagram });
             }

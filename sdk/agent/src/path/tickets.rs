@@ -33,7 +33,7 @@ impl PathAgent {
         // An idle direct path does not need a relay yet. If the path fails and this ticket finds no
         // replacement, the node will request another introduction and create an allocation then.
         let is_idle = self.is_open() && !self.pairs.is_busy(now);
-        let is_idle_direct = is_idle && self.kind() == Some(PathKind::Direct);
+        let is_idle_direct = is_idle && self.kind() == Some(PathKind::Direct) && !self.uses_data_channel();
 
         let mut punch = Punch::new(now, introduced.since, start, expires_at);
         punch.is_active = introduced.is_active;

@@ -231,7 +231,7 @@ impl Play {
                 Socket::Probe | Socket::Survey => {
                     [addr("20.0.1.1:0").ip(), addr("20.0.1.2:0").ip()].contains(&to.ip())
                 }
-                Socket::Extra(_) | Socket::Stream(_) | Socket::Carrier(_) => false,
+                Socket::Extra(_) | Socket::Stream(_) | Socket::Carrier(_) | Socket::DataChannel(_) => false,
                 Socket::Main => {
                     let unmapped =
                         |known: &SocketAddr| SocketAddr::new(known.ip().to_canonical(), known.port());

@@ -42,7 +42,7 @@ fn sender(sources: &Sources<'_>, origin: Route) -> Option<SyntheticAddr> {
     match origin {
         Route::Direct(source) => sources.peer_for_source(source),
         Route::Relayed(channel) => sources.peer_for_channel(channel),
-        Route::Forwarded { .. } => None,
+        Route::Forwarded { .. } | Route::DataChannel(_) => None,
     }
 }
 

@@ -27,7 +27,7 @@ impl Mux {
             Some(Route::Direct(remote)) => {
                 self.send_to(remote, &[&ForwardHeader::To(to).header()[..], bytes].concat(), None)
             }
-            Some(Route::Relayed(_) | Route::Forwarded { .. }) | None => {
+            Some(Route::Relayed(_) | Route::Forwarded { .. } | Route::DataChannel(_)) | None => {
                 Err(io::ErrorKind::NotConnected.into())
             }
         }

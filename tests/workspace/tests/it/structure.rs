@@ -128,6 +128,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "sdk/agent/src",
         &[
+            "data_channel",
             "api counters keepalive requests small stun synthetic",
             "backoff network route",
             "env",

@@ -103,7 +103,7 @@ impl Pairs {
     /// The time that a validation adds for a relay on standby, which may be far away.
     pub(crate) fn standby_trip(&self) -> Duration {
         let slowest = self.valid.values().map(|valid| valid.smoothed).max();
-        slowest.filter(|_| !self.chosen.is_empty()).unwrap_or_default()
+        slowest.filter(|_| !self.chosen.is_empty() || self.is_data_channel_selected()).unwrap_or_default()
     }
 
     /// Whether the pair carries data that another relay could take over.
