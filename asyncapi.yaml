@@ -916,7 +916,7 @@ components:
                 description: The node's address as seen by the server, in `IP:PORT` format.
                 type: [string, 'null']
               relayed:
-                description: Whether the node is reachable only via a relay.
+                description: Whether the node is reachable only via a relay. This is always true for a web page, although its connections can become direct using WebRTC.
                 type: boolean
               reachability:
                 description: How peers outside the node's private network can reach it.

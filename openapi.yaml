@@ -1379,6 +1379,9 @@ paths:
               example:
                 items:
                 - admit_relayed: false
+                  allowed_origins:
+                  - https://app.example.org
+                  configured_origins: []
                   created_unix_ms: 1794934148047
                   effective: PUBLIC
                   foreign: false
@@ -1435,6 +1438,9 @@ paths:
                 $ref: '#/components/schemas/ClusterView'
               example:
                 admit_relayed: false
+                allowed_origins:
+                - https://app.example.org
+                configured_origins: []
                 created_unix_ms: 1794934148047
                 effective: PUBLIC
                 foreign: false
@@ -1453,6 +1459,9 @@ paths:
                 $ref: '#/components/schemas/ClusterView'
               example:
                 admit_relayed: false
+                allowed_origins:
+                - https://app.example.org
+                configured_origins: []
                 created_unix_ms: 1794934148047
                 effective: PUBLIC
                 foreign: false
@@ -1542,6 +1551,9 @@ paths:
                 $ref: '#/components/schemas/ClusterView'
               example:
                 admit_relayed: false
+                allowed_origins:
+                - https://app.example.org
+                configured_origins: []
                 created_unix_ms: 1794934148047
                 effective: PUBLIC
                 foreign: false
@@ -1649,6 +1661,8 @@ paths:
               $ref: '#/components/schemas/ClusterChange'
             example:
               admit_relayed: true
+              allowed_origins:
+              - https://app.example.org
               max_nodes: 1000
         required: true
       responses:
@@ -1660,6 +1674,9 @@ paths:
                 $ref: '#/components/schemas/ClusterView'
               example:
                 admit_relayed: false
+                allowed_origins:
+                - https://app.example.org
+                configured_origins: []
                 created_unix_ms: 1794934148047
                 effective: PUBLIC
                 foreign: false
@@ -1681,7 +1698,7 @@ paths:
         '408':
           $ref: '#/components/responses/timeout'
         '409':
-          $ref: '#/components/responses/foreign_cluster'
+          $ref: '#/components/responses/foreign_cluster-or-older_servers'
         '413':
           $ref: '#/components/responses/body_too_large'
         '415':
@@ -4883,6 +4900,7 @@ paths:
                     - name: ssh
                       used_by:
                       - bob
+                    page: null
                     rtt_ms: 24.6
                     session: vxirzgmpzfx362vgztetrola6i
                     since_unix_ms: 1795321508536
@@ -5049,6 +5067,7 @@ paths:
                   - name: ssh
                     used_by:
                     - bob
+                  page: null
                   rtt_ms: 24.6
                   session: vxirzgmpzfx362vgztetrola6i
                   since_unix_ms: 1795321508536
@@ -5216,6 +5235,7 @@ paths:
                   - name: ssh
                     used_by:
                     - bob
+                  page: null
                   rtt_ms: 24.6
                   session: vxirzgmpzfx362vgztetrola6i
                   since_unix_ms: 1795321508536
@@ -5350,6 +5370,7 @@ paths:
                   - name: ssh
                     used_by:
                     - bob
+                  page: null
                   rtt_ms: 24.6
                   session: vxirzgmpzfx362vgztetrola6i
                   since_unix_ms: 1795321508536
@@ -11217,6 +11238,17 @@ components:
           - boolean
           - 'null'
           description: Whether to admit nodes that are reachable only through a relay.
+        allowed_origins:
+          type:
+          - array
+          - 'null'
+          items:
+            type: string
+          description: |-
+            Replaces the origins from which web pages may join. Each has the form `https://example.org`,
+            `https://*.example.org`, `http://localhost:*` or `*`. Pages that are no longer allowed are
+            disconnected.
+          maxItems: 64
         max_nodes:
           type:
           - integer
@@ -11309,6 +11341,8 @@ components:
       - public_key
       - open_join
       - admit_relayed
+      - allowed_origins
+      - configured_origins
       - nodes
       - nodes_present
       - created_unix_ms
@@ -11316,6 +11350,16 @@ components:
         admit_relayed:
           type: boolean
           description: Whether the cluster admits nodes that are reachable only through a relay.
+        allowed_origins:
+          type: array
+          items:
+            type: string
+          description: The origins from which web pages may join.
+        configured_origins:
+          type: array
+          items:
+            type: string
+          description: Additional allowed origins from the server's `--allow-origin` setting.
         created_unix_ms:
           type: integer
           format: int64
@@ -13632,6 +13676,15 @@ components:
           - string
           - 'null'
           description: The serialized `rejected` message, if the node was rejected.
+    PageView:
+      type: object
+      description: The details of a node that runs in a web page.
+      properties:
+        origin:
+          type:
+          - string
+          - 'null'
+          description: The origin of the website, or `null` if the WebAssembly module runs outside a browser.
     PairIntroduction:
       type: object
       description: 'An introduction: one attempt, coordinated by the server, to connect two nodes.'
@@ -14132,6 +14185,11 @@ components:
           description: |-
             The services that the node offers, for example with `meetpoint up --offer`. At most 64 are
             listed.
+        page:
+          oneOf:
+          - $ref: '#/components/schemas/PageView'
+            description: Set if the node runs in a web page.
+          - type: 'null'
         rtt_ms:
           type:
           - number

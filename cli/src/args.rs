@@ -26,6 +26,7 @@ mod node;
 mod notifications;
 mod offer;
 mod operator;
+mod origins;
 mod pass_source;
 mod passes;
 #[cfg(feature = "reach")]
@@ -76,6 +77,7 @@ pub(crate) use offer::{Address, Network, Offer};
 pub(crate) use operator::{
     AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, NodesCommand, ServerArgs, StatusArgs,
 };
+pub(crate) use origins::{OriginsArgs, OriginsCommand};
 pub(crate) use pass_source::{NODE_ID_VARIABLE, NodeIdArgs, PassSourceArgs, SignArgs};
 pub(crate) use passes::{CheckPassArgs, PassesArgs, PassesCommand};
 #[cfg(feature = "reach")]
@@ -201,6 +203,8 @@ pub(crate) enum Command {
     ApiTokens(ScopedTokensArgs),
     /// Manage the issuers trusted to sign passes (JWTs).
     Issuers(IssuersArgs),
+    /// Manage the websites whose pages may join.
+    Origins(OriginsArgs),
     /// Check passes (JWTs), or sign one for development.
     Passes(PassesArgs),
     /// Manage a cluster's access rules.

@@ -25,6 +25,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "secrets",
             "revocations",
             "issuers",
+            "origins",
             "passes",
             "rules",
             "rooms",

@@ -87,7 +87,7 @@ export function kind(name) {
 }
 
 /** The reachability of a node or of its event, in words. A node that is not connected has none. */
-export const reachability = (node) => REACHABILITIES[node.reachability]?.label ?? '–';
+export const reachability = (node) => (node.presence?.page ? 'Web page' : REACHABILITIES[node.reachability]?.label ?? '–');
 
 /** The shape that represents a node's reachability. */
 export function reachabilityShape(node) {

@@ -119,7 +119,7 @@ export function graph(store, go) {
     const here = nodes.filter((node) => node.presence).length;
     frame.setAttribute('aria-label', `Cluster connection graph: ${plural(here, 'node')} online, ${plural(direct, 'direct path')}, ${plural(relayed, 'relayed path')}, ${plural(none, 'pair')} with no path. See the Nodes and Paths pages for details.`);
     const examples = reachabilityNames.map((name) => nodes.find((node) => node.reachability === name)).filter(Boolean);
-    legend.replaceChildren(...examples.map((node) => h('li', {}, h('span', { class: 'what' }, reachabilityShape(node), reachability(node)))), ...kinds.map((name) => h('li', {}, pathBadge(name))));
+    legend.replaceChildren(...examples.map((node) => h('li', {}, h('span', { class: 'what' }, reachabilityShape(node), reachability({ reachability: node.reachability })))), ...kinds.map((name) => h('li', {}, pathBadge(name))));
   }
 
   const resize = new ResizeObserver(show);

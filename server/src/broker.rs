@@ -13,6 +13,7 @@ mod accounts;
 mod events;
 mod limiters;
 mod lookups;
+mod member_relay;
 mod registry;
 mod seeds;
 mod stun;
@@ -34,6 +35,7 @@ use tokio_util::task::TaskTracker;
 use tracing::info;
 
 use crate::config::AccessLimits;
+use crate::relay::members::MemberRelayContext;
 use crate::relay::seed_link::homes::HomeTable;
 use crate::seeds::sites::Sites;
 use crate::service::broker_channel::{BrokerEnd, Linked, Outbox, Outgoing, Request};
@@ -46,6 +48,7 @@ pub(crate) use events::{elapsed_ms, path_word};
 
 use limiters::Limiters;
 use lookups::{Lookup, Lookups};
+use member_relay::MemberRelayLink;
 use registry::RegistryResponse;
 use stun::StunQueue;
 use traces::Traces;
@@ -82,6 +85,8 @@ pub(crate) struct StunServers {
     pub(crate) sites: Arc<Sites>,
     /// Other servers that use this one as a seed and share its STUN server.
     pub(crate) homes: Arc<HomeTable>,
+    /// `None` disables the member relay.
+    pub(crate) member_relay: Option<MemberRelayContext>,
 }
 
 /// The task that owns the broker, along with its connections, channels and rate limiters.
@@ -93,6 +98,7 @@ pub(crate) struct BrokerTask {
     awaited: broadcast::Sender<NodeId>,
     observations: mpsc::Receiver<StunObservation>,
     stun: StunQueue,
+    member_relay: MemberRelayLink,
     sites: Arc<Sites>,
     homes: Arc<HomeTable>,
     responses: mpsc::Receiver<RegistryResponse>,
@@ -132,6 +138,7 @@ impl BrokerTask {
             awaited,
             observations: stun.channels.observations,
             stun: StunQueue::new(stun.channels.requests, max_nodes),
+            member_relay: MemberRelayLink::new(stun.member_relay),
             sites: stun.sites,
             homes: stun.homes,
             responses,
@@ -192,6 +199,8 @@ impl BrokerTask {
                 }
                 Some(observation) = self.observations.recv() => self.handle_observation(observation),
                 () = self.stun.has_room() => self.stun.pass_on(),
+                Some(event) = self.member_relay.observations.recv() => self.handle_observation(event),
+                () = self.member_relay.requests.has_room() => self.member_relay.requests.pass_on(),
                 () = self.sites.changed.notified() => self.refresh_sites(),
                 _ = wall_clock_timer.tick() => self.update_wall_clock(),
                 () = clock::sleep_until(due) => {}
@@ -378,6 +387,9 @@ impl BrokerTask {
                 }
                 Output::FindPasses { conn, cluster, peers } => self.find_passes(conn, cluster, peers),
                 Output::Mint { conn, presence } => self.mint(conn, presence),
+                Output::MemberRelay { conn, presence, until_unix_s } => {
+                    self.offer_member_relay(conn, presence, until_unix_s);
+                }
                 Output::Search { conn, request, cluster, peer } => {
                     self.look_up(Lookup { cluster, peer, request: Some((conn, request)) });
                 }

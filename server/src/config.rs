@@ -138,6 +138,7 @@ impl ServeArgs {
             node_network_type: self.cluster.node_network_type,
             join_token,
             open_join: self.access.open_join,
+            allowed_origins: self.access.allowed_origins.clone(),
             foreign_clusters: self.access.foreign_clusters,
             foreign_network_type: ClusterNetwork::Dynamic,
             simulates_public_seed: false,

@@ -96,6 +96,7 @@ pub use lifecycle::config_reload::{ConfigSource, ReloadedConfig};
 pub use lifecycle::controls::Controls;
 pub use lifecycle::drain::Drain;
 pub use lifecycle::reload_handle::ReloadHandle;
+pub use meetpoint_broker::{OriginError, OriginPattern};
 pub use meetpoint_proto::shell;
 pub use meetpoint_raft_types::MoveAside;
 pub use meetpoint_relay::{StunError, machine_ips};

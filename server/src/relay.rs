@@ -5,6 +5,7 @@
 //! interrupt relayed traffic.
 
 pub(crate) mod fleet;
+pub(crate) mod members;
 mod refusal_log;
 pub(crate) mod seed_link;
 mod sockets;

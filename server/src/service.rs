@@ -57,6 +57,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use meetpoint_broker::OriginPattern;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
@@ -136,6 +137,8 @@ pub(crate) struct ServiceContext {
     pub(crate) stun: Vec<StunServer>,
     /// Nodes join without a token.
     pub(crate) open_join: bool,
+    /// The origins that the default cluster allows in addition to its stored ones.
+    pub(crate) configured_origins: Vec<OriginPattern>,
     /// An empty list with the settings for static users, from [`relay_keys::no_users`].
     pub(crate) relay_users: Users,
     /// How long an allocation can be refreshed after its credentials have expired.
@@ -158,6 +161,7 @@ impl Service {
             foreign_kind,
             stun,
             open_join,
+            configured_origins,
             relay_users,
             credential_grace,
             is_leaderless,
@@ -172,6 +176,7 @@ impl Service {
             broker: broker.clone(),
             data: Arc::downgrade(&data),
             open_join,
+            configured_origins,
             welcome_secret: random::bytes()?,
             served: BTreeMap::new(),
             is_start: true,

@@ -30,6 +30,7 @@ mod machines;
 mod new_secret;
 mod node;
 mod nodes;
+pub(crate) mod origins;
 mod owner_hints;
 pub(crate) mod passes;
 pub(crate) mod problem;

@@ -65,6 +65,8 @@ fn record(n: u32) -> PresenceRecord {
     PresenceRecord {
         certificate: certificate.sign(&cluster_key()),
         revision: REVISION,
+        page: false,
+        origin: None,
         instance: Some(InstanceId::from_bytes([1; 16])),
         ephemeral: false,
         declared: None,

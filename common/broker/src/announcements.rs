@@ -50,7 +50,7 @@ impl Broker {
         if self.peer(cluster, node).is_some() {
             return Ok(());
         }
-        let claims = Claims { declared: None, node_addr: None, local_ip: source };
+        let claims = Claims { declared: None, node_addr: None, local_ip: source, is_page: false };
         match AdmissionResult::new(config, source, &claims).verdict {
             Admission::Reject(code) => Err(NotAnnounced::Refused(code)),
             _ if self.sources.members(source) >= self.limits.members_per_source => {

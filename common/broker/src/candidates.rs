@@ -17,6 +17,7 @@ use meetpoint_proto::wire::{Candidate, CandidateKind, MAX_GUESSED_PORTS, PortWin
 use meetpoint_proto::{Allocator, EffectiveNetwork, Mapping};
 
 use crate::Broker;
+use crate::pages::{is_on_member_relay, uses_member_relay};
 use crate::source::same_site;
 use crate::state::Presence;
 
@@ -50,7 +51,12 @@ impl Broker {
             return false;
         }
 
-        !node.relayed(now).is_empty() || !self.candidates_for(effective, node, recipient).is_empty()
+        let relayed = node.relayed(now);
+        if uses_member_relay(effective, node, recipient) {
+            return relayed.iter().any(is_on_member_relay);
+        }
+
+        !relayed.iter().all(is_on_member_relay) || !self.candidates_for(effective, node, recipient).is_empty()
     }
 
     /// Returns the candidates of `node` that are shared with `recipient`, excluding relayed
@@ -89,10 +95,13 @@ impl Broker {
             node.hosts.iter().filter(|addr| !is_local(addr) && !node.mappings().any(|known| known == **addr));
         candidates.extend(public_hosts.map(host));
 
-        let is_same_site = node
-            .mappings_or_claim()
-            .any(|own| recipient.mappings_or_claim().any(|other| same_site(own.ip(), other.ip())));
-        if (is_same_site || (node.is_inside && recipient.is_inside)) && !candidates.is_empty() {
+        let recipient_ips = || recipient.mappings_or_claim().map(|addr| addr.ip()).chain(recipient.page_ip);
+        let is_same_site =
+            node.mappings_or_claim().any(|own| recipient_ips().any(|other| same_site(own.ip(), other)));
+        let is_page_inside = recipient.page_ip.is_some_and(|ip| !addr::is_public(ip));
+        if (is_same_site || is_page_inside || (node.is_inside && recipient.is_inside))
+            && !candidates.is_empty()
+        {
             candidates.extend(local_hosts.map(host));
         } else if !candidates.is_empty() || !node.relays.is_empty() || node.relay_allocation.is_some() {
             // The recipient may not have a route to these addresses, so they are not enough to

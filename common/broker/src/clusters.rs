@@ -28,9 +28,16 @@ impl Broker {
 
         let network_changed = cluster.config.effective != config.effective;
         let relaying_changed = cluster.config.admit_relayed != config.admit_relayed;
+        let origins_changed = cluster.config.origins != config.origins;
         cluster.config = config;
 
         let members: Vec<ConnId> = cluster.members.values().copied().collect();
+        if origins_changed || relaying_changed {
+            for &conn in &members {
+                self.review_origin(now, conn);
+            }
+        }
+
         if network_changed {
             for &conn in &members {
                 self.handle_network_type_change(now, conn);

@@ -61,6 +61,7 @@ impl Broker {
         self.heard(now, conn);
         let Some(state) = self.conns.get(&conn) else { return };
         match (&state.phase, message) {
+            (_, ClientMessage::Origin { origin }) => self.set_origin(conn, &origin),
             (Phase::Greeting, ClientMessage::Hello(hello)) => self.handle_hello(now, conn, *hello, None),
             (Phase::Challenged(_), ClientMessage::Proof(proof)) => self.handle_proof(now, conn, proof),
             (Phase::Resuming(_), ClientMessage::Leave) => self.abandon(now, conn),
@@ -121,7 +122,7 @@ impl Broker {
             ClientMessage::Members(report) => self.members_reported(conn, report),
             ClientMessage::Offers { offers } => self.offers_reported(conn, offers),
             ClientMessage::Lease(asked) => self.lease_requested(now, conn, asked),
-            ClientMessage::Resumed { .. } | ClientMessage::Unknown => {}
+            ClientMessage::Resumed { .. } | ClientMessage::Origin { .. } | ClientMessage::Unknown => {}
             ClientMessage::Leave => {
                 self.send(conn, ServerMessage::Left);
                 self.outputs.push_back(Output::Close { conn });

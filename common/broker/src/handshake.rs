@@ -66,9 +66,12 @@ impl Broker {
         &mut self,
         now: Instant,
         conn: ConnId,
-        hello: Hello,
+        mut hello: Hello,
         early_proof: Option<(Proof, ChannelBinding)>,
     ) {
+        // A revision 0 transcript does not cover this field.
+        hello.page &= hello.revision > 0;
+
         match self.check_hello(conn, &hello) {
             Err(refusal) => {
                 if refusal.code == Code::LoopbackInPublicCluster
@@ -136,6 +139,7 @@ impl Broker {
             || Refusal::new(Code::UnknownCluster).detail(self.registered_cluster_name(&hello.cluster));
         let cluster_name = hello.cluster.parse::<ClusterName>().map_err(|_| unknown_cluster())?;
         let cluster = self.clusters.get(&cluster_name).ok_or_else(unknown_cluster)?;
+        self.check_origin(conn, &cluster.config, hello.page)?;
         if hello.expect.is_some_and(|expect| expect != cluster.config.kind) {
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(cluster.config.kind));
         }
@@ -413,7 +417,8 @@ impl Broker {
         }
         let revoked = cluster.newest_revocations(now_unix_ms / 1000);
         let cluster = &self.clusters[&joining.cluster];
-        if let Some(refusal) = self.check_vacancy(&joining) {
+        let origin_error = self.check_origin(conn, &cluster.config, joining.hello.page).err();
+        if let Some(refusal) = origin_error.or_else(|| self.check_vacancy(&joining)) {
             return self.refuse(now, conn, refusal);
         }
 
@@ -433,7 +438,7 @@ impl Broker {
             observed: source,
             now_unix_ms,
             certificate: certificate.clone(),
-            stun: self.stun_access(conn, cluster, credential),
+            stun: self.stun_access(conn, cluster, credential, joining.hello.page),
             idle_timeout_ms: u32::try_from(millis(self.limits.idle_timeout)).unwrap_or(u32::MAX),
             session_token: resume_token,
             revoked,
@@ -450,7 +455,7 @@ impl Broker {
         self.send(conn, ServerMessage::Welcome(Box::new(welcome)));
 
         let resume = resume_token.or(joining.hello.resume);
-        let presence = Presence { resume, ..new_presence(now, *joining, certificate) };
+        let presence = Presence { resume, ..new_presence(now, *joining, source.ip(), certificate) };
         self.start_session(now, conn, presence, &result);
 
         if needs_credential {
@@ -549,6 +554,7 @@ impl Broker {
         }
         self.ask(now, conn);
         self.apply_admission_result(now, conn, result);
+        self.refresh_member_relay(now, conn);
         self.retry_waiting_for(now, conn);
     }
 }
@@ -660,7 +666,7 @@ fn welcome_certificate(
 }
 
 /// Creates the session state for a node that has completed the handshake.
-fn new_presence(now: Instant, joining: Joining, certificate: CertificateText) -> Presence {
+fn new_presence(now: Instant, joining: Joining, source: IpAddr, certificate: CertificateText) -> Presence {
     let member = (joining.cluster, joining.hello.node_id, joining.name);
     Presence {
         ephemeral: joining.hello.ephemeral,
@@ -669,6 +675,7 @@ fn new_presence(now: Instant, joining: Joining, certificate: CertificateText) ->
         node_addr: joining.hello.node_addr,
         capabilities: joining.capabilities,
         revision: joining.hello.revision,
+        page_ip: joining.hello.page.then_some(source),
         ..Presence::new(now, joining.presence, member, certificate, joining.hello.local_ip)
     }
 }

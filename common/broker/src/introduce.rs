@@ -76,6 +76,7 @@ impl Broker {
                 probe: false,
                 traceparent: None,
                 permit: cluster.first_permit(own, peer),
+                page: peer.page_ip.map(|ip| vec![ip]),
             };
 
         // At least one side must send first. If both nodes are reachable, the requester does.

@@ -405,6 +405,7 @@ fn cluster(config: &IntroducerConfig, seed: &[u8; 32]) -> ClusterConfig {
         home: Some(config.cluster_key),
         open_join: false,
         admit_relayed: false,
+        origins: Vec::new(),
         stun: Vec::new(),
     }
 }

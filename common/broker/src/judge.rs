@@ -7,7 +7,7 @@
 //! grace period during which it stays connected and keeps its paths and requests. If it still does
 //! not qualify when probation ends, it is rejected with the error code of the matching row.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Instant;
 
 use meetpoint_proto::rules::{self, Admission, Found, NodeFacts};
@@ -27,17 +27,40 @@ pub(crate) struct Claims {
     pub(crate) declared: Option<NetworkType>,
     pub(crate) node_addr: Option<SocketAddr>,
     pub(crate) local_ip: IpAddr,
+    pub(crate) is_page: bool,
+}
+
+impl Claims {
+    /// A page is evaluated like a node behind a NAT, regardless of what else it reports.
+    const PAGE: Self =
+        Self { declared: None, node_addr: None, local_ip: IpAddr::V4(Ipv4Addr::UNSPECIFIED), is_page: true };
 }
 
 impl From<&Hello> for Claims {
     fn from(hello: &Hello) -> Self {
-        Self { declared: hello.declared, node_addr: hello.node_addr, local_ip: hello.local_ip }
+        if hello.page {
+            return Self::PAGE;
+        }
+        Self {
+            declared: hello.declared,
+            node_addr: hello.node_addr,
+            local_ip: hello.local_ip,
+            is_page: false,
+        }
     }
 }
 
 impl From<&Presence> for Claims {
     fn from(presence: &Presence) -> Self {
-        Self { declared: presence.declared, node_addr: presence.node_addr, local_ip: presence.local_ip }
+        if presence.is_page() {
+            return Self::PAGE;
+        }
+        Self {
+            declared: presence.declared,
+            node_addr: presence.node_addr,
+            local_ip: presence.local_ip,
+            is_page: false,
+        }
     }
 }
 
@@ -72,7 +95,14 @@ impl AdmissionResult {
             declared: claims.declared,
         };
         let row = rules::admission(&facts);
-        Self { verdict: row.verdict, row: row.name }
+        let verdict = match row.verdict {
+            // A page cannot send STUN requests, so there is nothing to wait for.
+            Admission::Discover(discovery) if claims.is_page && !discovery.must_prove => {
+                Admission::Admit { class: discovery.answered, evidence: Evidence::Observed }
+            }
+            verdict => verdict,
+        };
+        Self { verdict, row: row.name }
     }
 
     /// Returns the node's class if it can be admitted without a reachability test.
@@ -103,6 +133,7 @@ impl Broker {
         presence.discovery = None;
 
         self.send_cluster(conn);
+        self.refresh_member_relay(now, conn);
         if let Some(result) = self.evaluate_admission(conn) {
             self.apply_with_probation(now, conn, &result, ProbationStart::Now);
         }
@@ -195,7 +226,8 @@ impl Broker {
             Admission::Admit { class, evidence } => {
                 self.stop_discovery(conn);
                 self.end_probation(conn);
-                self.settle(conn, Found::new(class, evidence), result.row);
+                let relayed = self.presence(conn).is_some_and(Presence::is_page);
+                self.settle(conn, Found { class, evidence, relayed }, result.row);
                 self.review_witness(now, conn);
             }
             Admission::Discover(discovery) => self.discover(now, conn, discovery, result.row),
@@ -331,7 +363,9 @@ impl Broker {
             return self.close(now, conn, Refusal::new(Code::ClusterChanged));
         }
 
-        let stun = self.cluster_of(conn).and_then(|cluster| self.stun_access(conn, cluster, credential));
+        let stun = self
+            .with_cluster(conn)
+            .and_then(|(presence, cluster)| self.stun_access(conn, cluster, credential, presence.is_page()));
         self.send(conn, ServerMessage::Cluster { effective: EffectiveNetwork::Public, stun });
     }
 }

@@ -61,7 +61,9 @@ mod listings;
 mod liveness;
 mod membership;
 mod observations;
+mod origin;
 mod pacing;
+mod pages;
 mod pairs;
 mod passes;
 mod paths;
@@ -102,6 +104,7 @@ pub use api::{
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};
 pub use keepalive::{Keepalive, KeepaliveAction, KeepaliveTiming};
 pub use limits::Limits;
+pub use origin::{MAX_ORIGIN_LEN, OriginError, OriginPattern};
 pub use reports::MemberReports;
 pub use returns::CUT_OFF_TIMEOUT;
 

@@ -73,7 +73,7 @@ impl Broker {
             capabilities: presence.capabilities.clone(),
         }
         .sign(&cluster.config.key);
-        let stun = self.stun_access(conn, cluster, credential);
+        let stun = self.stun_access(conn, cluster, credential, presence.is_page());
         let renewal = Renewal { certificate: certificate.clone(), stun };
 
         if let Some(presence) = self.presence_mut(conn) {
@@ -84,6 +84,7 @@ impl Broker {
         self.set_membership_timer(now, conn, not_after_unix_s);
         self.send(conn, ServerMessage::Certificate(Box::new(renewal)));
         self.record(conn);
+        self.refresh_member_relay(now, conn);
 
         if must_rejoin {
             self.rejoin(now, conn);

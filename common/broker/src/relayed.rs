@@ -16,6 +16,7 @@ use meetpoint_proto::{ClusterName, NodeId, PresenceId, TicketId, addr};
 
 use crate::Broker;
 use crate::api::ConnId;
+use crate::pages::is_on_member_relay;
 use crate::state::RelayAllocation;
 
 /// How long an allocation counts before the node itself has told its addresses, which takes a round trip. If the node has
@@ -67,7 +68,8 @@ impl Broker {
     /// The addresses that are at a relay that the node may use.
     fn own_relays(&self, conn: ConnId, relays: Vec<SocketAddr>) -> Vec<SocketAddr> {
         let fits = |addr: &SocketAddr| {
-            addr.port() != 0 && self.relays(conn).any(|relay| relay.ips.contains(&addr.ip()))
+            let is_listed = self.relays(conn).any(|relay| relay.ips.contains(&addr.ip()));
+            addr.port() != 0 && (is_listed || is_on_member_relay(addr))
         };
         relays.into_iter().map(addr::unmap).filter(fits).take(MAX_RELAYS).collect()
     }
@@ -90,6 +92,9 @@ impl Broker {
     pub(crate) fn show_relays(&mut self, now: Instant, of: ConnId, to: ConnId, ticket: TicketId) {
         let Some(presence) = self.presence(of) else { return };
         let mut relayed = presence.relayed(now);
+        let uses_member_relay = self.pair_uses_member_relay([of, to]);
+        relayed.retain(|addr| is_on_member_relay(addr) == uses_member_relay);
+
         if presence.revision >= TAKES_RELAY_CHOICE {
             // The other allocations are for other pairs.
             let pair = self.presence(to).and_then(|peer| presence.relay_choice.pairs.get(&peer.node));

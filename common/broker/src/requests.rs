@@ -81,6 +81,7 @@ impl Broker {
             Err(ResolveError::NoCandidates) => {
                 if let Some(target) = self.cluster_of(conn).and_then(|cluster| cluster.find(&peer)) {
                     self.wake(now, target);
+                    self.prepare_member_relay(now, [conn, target]);
                 }
                 self.notify_wanted(now, conn, &peer);
 
@@ -147,7 +148,7 @@ impl Broker {
 
         let effective = cluster.config.effective;
         let has_stream_relay = self.relays(target_conn).any(|relay| relay.tcp.or(relay.tls).is_some());
-        if effective != EffectiveNetwork::Public || !has_stream_relay {
+        if effective != EffectiveNetwork::Public || !(has_stream_relay || target.is_page()) {
             return;
         }
 
@@ -257,6 +258,10 @@ impl Broker {
             let hint = "the peer cannot be reached directly, and its owner's daily relay quota is used up; \
                         wait until midnight UTC, or ask the operator to raise the quota";
             return Refusal { hint: hint.to_owned(), ..refusal };
+        }
+
+        if let Some(hint) = self.page_connect_hint(now, conn, peer) {
+            return Refusal { hint, ..refusal };
         }
 
         let Some(node) = self.only_node_without_address(now, conn, peer) else { return refusal };

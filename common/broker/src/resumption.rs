@@ -33,8 +33,19 @@ impl Broker {
         let Some(presence) = self.presence(conn).filter(takes_resumption) else { return };
         let Presence { revision, instance, ephemeral, declared, node_addr, local_ip, .. } = *presence;
         let certificate = presence.certificate.clone();
-        let record =
-            PresenceRecord { certificate, revision, instance, ephemeral, declared, node_addr, local_ip };
+        let page = presence.is_page();
+        let origin = self.conns.get(&conn).and_then(|state| state.origin.as_deref().map(str::to_owned));
+        let record = PresenceRecord {
+            certificate,
+            revision,
+            instance,
+            ephemeral,
+            declared,
+            node_addr,
+            local_ip,
+            page,
+            origin,
+        };
         self.outputs.push_back(Output::Record { conn, record: Box::new(record) });
     }
 
@@ -45,10 +56,17 @@ impl Broker {
     /// Asks the registry whether the member of a record is still registered.
     pub(crate) fn resume(&mut self, now: Instant, conn: ConnId, record: PresenceRecord) {
         self.note_resumption(now);
-        let Some((presence, is_visitor)) = self.presence_from(now, record) else {
+        if let Some(origin) = &record.origin {
+            self.set_origin(conn, origin);
+        }
+
+        let is_page = record.page;
+        let Some((mut presence, is_visitor)) = self.presence_from(now, record) else {
             return self.abandon(now, conn);
         };
         let Some(state) = self.conns.get_mut(&conn) else { return };
+        presence.page_ip = is_page.then_some(state.source.ip());
+
         let request = AdmitRequest {
             conn,
             presence: presence.id,
@@ -74,8 +92,9 @@ impl Broker {
 
     /// The presence that a record begins, and whether it is a visitor's. `None` if this broker does not serve the record's cluster.
     fn presence_from(&mut self, now: Instant, record: PresenceRecord) -> Option<(Presence, bool)> {
-        let PresenceRecord { certificate, revision, instance, ephemeral, declared, node_addr, local_ip } =
-            record;
+        let PresenceRecord {
+            certificate, revision, instance, ephemeral, declared, node_addr, local_ip, ..
+        } = record;
         let who = (certificate.cluster.parse().ok()?, certificate.node_id, certificate.name.parse().ok()?);
         let home = self.clusters.get(&who.0)?.config.home;
         if let Some(home) = &home {
@@ -125,13 +144,14 @@ impl Broker {
         let result = AdmissionResult::new(&cluster.config, source, &Claims::from(presence));
         let effective = cluster.config.effective;
         let has_rules = cluster.access.rules.is_some();
-        let stun = self.stun_access(conn, cluster, credential);
+        let stun = self.stun_access(conn, cluster, credential, presence.is_page());
         let is_hindered = until_unix_s <= now_unix_ms / 1000
             || cluster.is_revoked(&presence.node, until_unix_s)
             // The node has joined elsewhere, and this connection is dead.
             || cluster.members.contains_key(&presence.node)
             || cluster.names.holder(&presence.name).is_some()
             || self.is_full()
+            || self.check_origin(conn, &cluster.config, presence.is_page()).is_err()
             || self.sources.members(source) >= self.limits.members_per_source
             || matches!(result.verdict, Admission::Reject(_))
             // The cluster became PUBLIC while the registry was asked.

@@ -75,6 +75,7 @@ impl Broker {
         conn: ConnId,
         cluster: &Cluster,
         credential: Option<StunCredential>,
+        is_page: bool,
     ) -> Option<StunAccess> {
         if cluster.config.effective != EffectiveNetwork::Public {
             return None;
@@ -116,7 +117,12 @@ impl Broker {
             is_on_internet && !has_public_listener && !linked.is_empty() && self.site(conn).is_none();
         let first = if may_be_via_seed { others.remove(0) } else { connected };
 
-        Some(StunAccess { others, ..first })
+        let mut access = StunAccess { others, ..first };
+        // A page reaches the relay even if it has no TCP or TLS port.
+        if access.seed.is_none() && is_page {
+            access.stream_nonce = credential.stream_nonce;
+        }
+        Some(access)
     }
 
     /// Returns the relays that a member may use.

@@ -51,6 +51,8 @@ pub(crate) struct Conn {
     pub(crate) site: Option<Arc<Site>>,
     /// The connection uses long polling.
     pub(crate) polls: bool,
+    /// The `Origin` header, if a browser has opened the connection.
+    pub(crate) origin: Option<Box<str>>,
     /// A server holds the connection beyond the end of this broker.
     pub(crate) is_resumable: bool,
     /// That server can take over the keep-alive.
@@ -65,6 +67,7 @@ impl Conn {
             source,
             site: None,
             polls: false,
+            origin: None,
             is_resumable: false,
             takes_orders: false,
             attestation: None,

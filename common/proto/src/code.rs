@@ -320,6 +320,10 @@ codes! {
     KeysUnavailable = "keys_unavailable",
         "the server cannot fetch the pass issuer's keys right now; try again later, or ask the operator to \
          check `meetpoint issuers list`";
+    /// The cluster does not allow web pages from this origin. The error detail is the origin.
+    OriginNotAllowed = "origin_not_allowed",
+        "the cluster does not allow web pages from this origin; ask the operator to allow it (`meetpoint \
+         origins add ORIGIN`)";
 }
 
 impl Code {

@@ -26,6 +26,8 @@ pub struct Party<'a> {
     pub behavior: Option<NatBehavior>,
     /// Whether the node's control channel uses long polling.
     pub polls: bool,
+    /// Whether the node runs in a web page.
+    pub page: bool,
 }
 
 /// The packets that a path drops although it passes checks.
@@ -301,6 +303,7 @@ fn place(party: &Party<'_>) -> String {
     let has_no_nat = party.behavior.is_some_and(|nat| nat.mapping == Some(Mapping::None));
     let is_udp_blocked = party.behavior.is_some_and(|nat| nat.udp_blocked);
     match party.class {
+        _ if party.page => "is a web page".to_owned(),
         Some(NetworkClass::Loopback) => "is on the same machine as the server".to_owned(),
         Some(NetworkClass::Unreachable) => "has no UDP connectivity".to_owned(),
         Some(NetworkClass::PublicReachable) => "is publicly reachable".to_owned(),
@@ -377,7 +380,15 @@ fn reason(evidence: &Evidence<'_>, failed: usize) -> Option<&'static str> {
     if is_direct {
         return None;
     }
-    match prospect(a, b) {
+    let prospect = prospect(a, b);
+    if (a.page || b.page) && prospect != Prospect::NoUdp {
+        return Some(
+            "a page can only connect directly using WebRTC, which requires UDP, a peer that supports \
+             browsers, and NATs that need no port guessing",
+        );
+    }
+
+    match prospect {
         Prospect::Direct if failed > 0 => {
             Some("their NATs allow a direct path, so the likely cause is a firewall or packet loss")
         }
@@ -442,7 +453,7 @@ mod tests {
         behavior(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent);
 
     fn party(name: &str, behavior: Option<NatBehavior>) -> Party<'_> {
-        Party { name, present: true, class: Some(NetworkClass::Private), behavior, polls: false }
+        Party { name, present: true, class: Some(NetworkClass::Private), behavior, polls: false, page: false }
     }
 
     /// Which pairs can meet directly, by mapping and filtering alone.

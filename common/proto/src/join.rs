@@ -173,7 +173,8 @@ fn encode_revision_0(hello: &Hello, challenge: &Challenge) -> Vec<u8> {
     // the whitespace in the frame. Every field that was added after revision 0 must be cleared
     // here. Servers must also ignore such fields in a revision 0 `hello`, because they are not
     // signed.
-    let known_fields = Hello { revision: 0, instance: None, renamable: false, pass: None, ..hello.clone() };
+    let known_fields =
+        Hello { revision: 0, instance: None, renamable: false, pass: None, page: false, ..hello.clone() };
     field(&mut body, &serde_json::to_vec(&known_fields).unwrap_or_default());
 
     if let Some(server_key) = &challenge.server_key {

@@ -15,6 +15,7 @@ mod handshake;
 mod introduction;
 mod lease;
 mod offers;
+mod pages;
 pub mod polling;
 mod relays;
 mod report;
@@ -43,6 +44,7 @@ pub use self::lease::{
     QUORUM_LEASE, REMOVAL_DECISION,
 };
 pub use self::offers::{MAX_OFFER_USERS, MAX_OFFERS, Offer};
+pub use self::pages::{MEMBER_RELAY_IP, MEMBER_RELAY_NAME, parse_relay_login, relay_login_subprotocol};
 pub use self::relays::{MAX_RELAYS, RELAYS_PER_PAIR, RelayRtt, RelayState, relay_key};
 pub use self::report::{MAX_REPORTED_NODES, MAX_REPORTED_SERVICES, MemberReport, MemberWork, ServiceWork};
 pub use self::resumption::{PresenceRecord, Resumption};
@@ -70,7 +72,11 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// Since revision 4 both sides know passes, permits and rooms.
 ///
 /// Since revision 5 a node measures the relays, and the server names the best ones for each pair.
-pub const REVISION: u16 = 5;
+///
+/// Since revision 6 a server admits pages, and a node supports [`ServerMessage::MemberRelay`].
+pub const REVISION: u16 = 6;
+/// The first revision that supports pages and the member relay.
+pub const TAKES_PAGES: u16 = 6;
 /// The first revision with a choice of relays for each pair.
 pub const TAKES_RELAY_CHOICE: u16 = 5;
 /// The first revision with passes, permits and rooms.
@@ -128,6 +134,12 @@ pub const PEERS_PER_MESSAGE: usize = 100;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum ClientMessage {
+    /// Reports the `Origin` header of a browser. The server that accepts the connection inserts this
+    /// before the node's own messages, and only the first one counts.
+    Origin {
+        /// The value of the header.
+        origin: String,
+    },
     /// Opens the dialogue.
     Hello(Box<Hello>),
     /// Answers the challenge.
@@ -386,6 +398,9 @@ pub enum ServerMessage {
         /// The relays that take no new pairs.
         closed: Vec<IpAddr>,
     },
+    /// Provides a credential for the [member relay](MEMBER_RELAY_IP), and requests an allocation
+    /// there. Only for nodes from [`TAKES_PAGES`] on.
+    MemberRelay(Box<StunAccess>),
     /// The best relays for a pair.
     RelayChoice {
         /// The peer.

@@ -39,6 +39,10 @@ pub(crate) struct Env {
     pub(crate) relay_quota_lifted_at: Option<Instant>,
     /// The node is dormant or suspended.
     pub(crate) is_resting: bool,
+    /// Whether the node runs in a web browser.
+    pub(crate) is_page: bool,
+    /// Whether the node has joined on its current control connection.
+    pub(crate) has_session: bool,
     last_allocation: u32,
     last_stream: u32,
     outputs: VecDeque<Output>,
@@ -92,6 +96,8 @@ impl Env {
             is_over_relay_quota: false,
             relay_quota_lifted_at: None,
             is_resting: false,
+            is_page: false,
+            has_session: false,
             last_allocation: 0,
             last_stream: 0,
             outputs: VecDeque::new(),

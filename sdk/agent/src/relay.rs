@@ -44,7 +44,7 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::explain::RelayLimit;
-use meetpoint_proto::wire::{StunAccess, StunServer, relay_key};
+use meetpoint_proto::wire::{MEMBER_RELAY_IP, StunAccess, StunServer, relay_key};
 use meetpoint_proto::{Mapping, addr};
 use web_time::{Duration, Instant};
 
@@ -95,6 +95,10 @@ pub(crate) struct Server {
 }
 
 impl Server {
+    fn is_member_relay(&self) -> bool {
+        self.access.relay == [MEMBER_RELAY_IP]
+    }
+
     /// Returns the public IP address that identifies this relay, if it has one.
     pub(crate) fn key(&self) -> Option<IpAddr> {
         relay_key(&self.access.relay)
@@ -203,7 +207,15 @@ impl Relays {
             self.is_displaced = false;
         }
 
+        if self.is_member_relay() && !server.as_ref().is_some_and(Server::is_member_relay) {
+            // UDP was skipped rather than found to be blocked.
+            self.udp = Udp::Unknown;
+        }
         self.server = server;
+    }
+
+    fn is_member_relay(&self) -> bool {
+        self.server().is_some_and(Server::is_member_relay)
     }
 
     pub(crate) fn server(&self) -> Option<&Server> {
@@ -308,6 +320,11 @@ impl Relays {
         self.clients.insert(id, Client::new(env, now, id, access, credential));
     }
 
+    /// Uses streams without trying UDP first, because either the node or the relay has no socket.
+    pub(crate) fn skip_udp(&mut self) {
+        self.udp = Udp::Blocked;
+    }
+
     /// Starts the UDP timeout after a request was sent to the server.
     pub(crate) fn await_udp(&mut self, now: Instant) {
         let Some(server) = &self.server else { return };
@@ -404,7 +421,8 @@ impl Relays {
     /// Returns whether to keep an allocation in advance, because most of this node's paths are
     /// likely to be relayed, at least initially.
     fn expects_relaying(&self, network: &Network) -> bool {
-        let expects_relaying = self.udp == Udp::Blocked || self.is_symmetric || !network.has_uplink(false);
+        let is_restricted = !self.is_member_relay() && (self.udp == Udp::Blocked || self.is_symmetric);
+        let expects_relaying = is_restricted || !network.has_uplink(false);
         // If the relay rejected or evicted an allocation requested in advance, the node can instead
         // wait for the server's `Wanted` message, which announces that a peer wants to connect.
         // However, the server only sends that message if the relay has a TCP or TLS port.

@@ -73,6 +73,7 @@ export function node(store, [id]) {
     set(presenceBox, here ? facts([
       ['Connected for', span((Date.now() + store.skew - here.since_unix_ms) / 1000)], ['Source address', h('code', {}, here.source)],
       ['Observed mappings', here.observed.length ? here.observed.map((address) => h('div', {}, h('code', {}, address))) : 'None'],
+      ...(here.page?.origin ? [['Origin', h('code', {}, here.page.origin)]] : []),
       ['Control channel', here.long_polling ? 'HTTP long polling' : 'WebSocket'],
       ['Round-trip time', ms(here.rtt_ms)], ['Session ID', h('code', {}, here.session)],
     ]) : h('p', { class: 'soft' }, known.announced_unix_ms ? 'This node uses HTTP only and has no control channel. Last seen ' : 'Offline. Last seen ', ago(known.announced_unix_ms ?? known.last_seen_unix_ms, store.skew), '.'));

@@ -91,7 +91,7 @@ impl RelayServer {
     /// # Errors
     /// [`StunError`]; the sockets are closed.
     pub fn new(sockets: Sockets, config: Config) -> Result<(Self, StunChannels), StunError> {
-        let Config { turn, http, limits, tls, trusted_proxies, keys, mut addresses, seed } = config;
+        let Config { mut turn, http, limits, tls, trusted_proxies, keys, mut addresses, seed } = config;
         let now = addresses.borrow_and_update().clone();
         let mut shared = turn.as_ref().and_then(|turn| turn.shared_ports.clone()).map(SharedSockets::new);
         if let Some(shared) = &mut shared {
@@ -99,6 +99,13 @@ impl RelayServer {
         }
 
         let udp = sockets.udp_addrs();
+        if udp.is_empty()
+            && let Some(turn) = &mut turn
+        {
+            // With shared ports, a node's allocation has no socket. This port is never opened.
+            turn.shared_ports.get_or_insert(1..=1);
+        }
+
         let mut streams = Streams::new(sockets.streams, ListenerId(udp.len() as u8), tls, trusted_proxies);
         let (adopted, http) = streams.adopt_from(http);
         let listeners = Listeners { udp, streams: [streams.listeners(), vec![http]].concat() };

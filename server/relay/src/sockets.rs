@@ -79,6 +79,10 @@ pub struct BindError {
 }
 
 /// The bound listeners of the STUN and TURN server.
+///
+/// The default value has none. Such a server only serves adopted connections, and only relays
+/// between nodes that have been introduced to each other.
+#[derive(Default)]
 pub struct Sockets {
     pub(crate) udp: Vec<StunSocket>,
     pub(crate) streams: Vec<StreamSocket>,

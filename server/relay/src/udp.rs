@@ -211,7 +211,8 @@ async fn forward_requests(mut requests: mpsc::Receiver<StunRequest>, inboxes: &I
 
 /// The sockets of each shard: one of each listener.
 fn by_shard(bound: Vec<StunSocket>) -> Vec<Vec<ListenerSocket>> {
-    let mut shards = Vec::new();
+    // A server without UDP listeners still needs one shard.
+    let mut shards = vec![Vec::new()];
     for listener in bound {
         let kind =
             SocketKind { is_ipv6: listener.addr.is_ipv6(), has_local: listener.addr.ip().is_unspecified() };

@@ -50,6 +50,7 @@ impl BrokerTask {
     /// relays.
     pub(super) fn notify_relays(&mut self, cluster: &ClusterName, request: StunRequest) {
         self.stun.tell(request);
+        self.member_relay.requests.tell(request);
         self.sites.links.request(cluster, None, request);
     }
 

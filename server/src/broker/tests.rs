@@ -60,6 +60,7 @@ pub(crate) async fn rig() -> Rig {
         broker: handle.clone(),
         stun: Vec::new(),
         open_join: true,
+        configured_origins: Vec::new(),
         relay_users: meetpoint_turn::Users::default(),
         credential_grace: Duration::ZERO,
     };
@@ -80,7 +81,7 @@ pub(crate) async fn rig() -> Rig {
         &access(),
         Arc::clone(&service),
         broker_requests,
-        StunServers { channels, sites, homes: Arc::default() },
+        StunServers { channels, sites, homes: Arc::default(), member_relay: None },
         tasks.clone(),
     );
     let halt = CancellationToken::new();
@@ -120,6 +121,7 @@ async fn prove(broker: &BrokerHandle, key: u8) -> Connection {
         instance: None,
         renamable: false,
         pass: None,
+        page: false,
         digest: FrameDigest::default(),
     };
     let opening = ClientMessage::Hello(Box::new(hello.clone()));

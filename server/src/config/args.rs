@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use meetpoint_broker::OriginPattern;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterName, ClusterNetwork, NetworkType, PublicKey, SeedAddr, SeedName};
 use meetpoint_turn::Cidr;
@@ -307,6 +308,18 @@ pub struct AccessArgs {
     /// Allow any node to join without a token.
     #[arg(long, env = "MEETPOINT_OPEN_JOIN")]
     pub open_join: bool,
+    /// Website whose pages may join the `default` cluster.
+    ///
+    /// Examples are `https://app.example.org`, `https://*.example.org` for all subdomains,
+    /// `http://localhost:*` for any port, and `*` for all websites. Pages still need credentials.
+    /// To allow more origins without a restart, use `meetpoint origins add`.
+    #[arg(
+        long = "allow-origin",
+        env = "MEETPOINT_ALLOW_ORIGIN",
+        value_name = "ORIGIN",
+        value_delimiter = ','
+    )]
+    pub allowed_origins: Vec<OriginPattern>,
     /// Maximum number of connected nodes per IPv4 address or IPv6 /64.
     ///
     /// Nodes running on this machine are not counted.

@@ -6,6 +6,7 @@ use std::num::NonZeroU8;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use meetpoint_broker::OriginPattern;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterNetwork, ClusterSecret, JoinToken, NetworkType, SeedAddr};
 use meetpoint_turn::{Cidr, Limits as StunLimits};
@@ -72,6 +73,8 @@ pub struct ServeConfig {
     pub join_token: Option<JoinToken>,
     /// Nodes join without a token.
     pub open_join: bool,
+    /// The origins from which web pages may join the default cluster, besides the stored ones.
+    pub allowed_origins: Vec<OriginPattern>,
     /// Clusters whose home is another server.
     pub foreign_clusters: Vec<ForeignCluster>,
     /// The type that they are served as: DYNAMIC, unless a program that embeds the server knows it.

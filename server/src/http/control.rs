@@ -18,9 +18,11 @@
 
 pub(crate) mod buffer;
 pub(crate) mod frames;
+mod inline_relay;
 pub(crate) mod join_limiter;
 #[cfg(feature = "replication")]
 pub(crate) mod link;
+mod origin;
 pub(super) mod polling;
 pub(crate) mod polling_sessions;
 pub(crate) mod right;
@@ -35,6 +37,7 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use axum::Extension;
+use axum::body::Bytes;
 use axum::extract::{ConnectInfo, State};
 use axum::http::header::{CONNECTION, HOST, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue};
@@ -49,10 +52,12 @@ use meetpoint_proto::wire::{
     DecodeError, EARLY_JOIN_HEADER, EarlyJoin, LEADERLESS_HEADER, MAX_FRAME_BYTES, Refusal, ServerMessage,
     decode_client, encode,
 };
+use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite::{Error as SocketError, Message};
 use tracing::debug;
 
+use self::inline_relay::InlineRelay;
 use self::socket::{Socket, Upgrade};
 use super::App;
 use super::middleware::problem::{Problem, ProblemCode};
@@ -87,16 +92,16 @@ pub(super) async fn upgrade(
     if turn_socket::is_requested(&headers) {
         let relay =
             turn_socket::Destination::of(&app, &headers, source).await.map_err(Problem::into_response)?;
-        return Ok(turn_socket::open(upgrade.buffered, relay));
+        return Ok(turn_socket::open(upgrade.buffered, relay, &headers));
     }
 
     let response_headers = handshake_headers(&app, source, binding, &headers).await?;
     let (response, pending) = upgrade.accept(response_headers);
 
-    let early = EarlyRequest::parse(&headers, binding.map(|Extension(binding)| binding));
+    let preamble = Preamble::parse(&headers, binding.map(|Extension(binding)| binding));
 
     // Box the long-lived future, because each wrapper around it may double its size.
-    let task = Box::pin(serve(pending, app.clone(), addr::unmap(source), Route::new(via, hop), early));
+    let task = Box::pin(serve(pending, app.clone(), addr::unmap(source), Route::new(via, hop), preamble));
     app.lifecycle.tasks.spawn(app.lifecycle.halt.clone().run_until_cancelled_owned(task));
 
     Ok(response)
@@ -120,6 +125,35 @@ async fn handshake_headers(
     }
 
     Ok(headers)
+}
+
+/// The parts of an upgrade request that the broker receives before the node's first frame.
+struct Preamble {
+    /// The `origin` message, if the request came from a browser.
+    origin: Option<String>,
+    early: Option<Box<EarlyRequest>>,
+}
+
+impl Preamble {
+    fn parse(headers: &HeaderMap, binding: Option<ChannelBinding>) -> Box<Self> {
+        Box::new(Self { origin: origin::of_upgrade(headers), early: EarlyRequest::parse(headers, binding) })
+    }
+
+    /// Delivers the messages, and returns the early join so that its repetition can be dropped.
+    async fn deliver(
+        self: Box<Self>,
+        inbox: &impl Inbox,
+        conn: ConnId,
+    ) -> Result<Option<Box<EarlyRequest>>, Gone> {
+        if let Some(message) = &self.origin {
+            inbox.text(conn, message).await?;
+        }
+        if let Some(request) = &self.early {
+            inbox.early(conn, request).await?;
+        }
+
+        Ok(self.early)
+    }
 }
 
 /// The handshake messages that a node has included in its upgrade request.
@@ -211,13 +245,7 @@ impl Route {
 }
 
 /// Serves one control connection until it closes, then notifies the broker.
-async fn serve(
-    pending: OnUpgrade,
-    app: App,
-    source: SocketAddr,
-    route: Route,
-    early: Option<Box<EarlyRequest>>,
-) {
+async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route, preamble: Box<Preamble>) {
     let Some(socket) = Socket::open(pending).await else { return };
     let permit = match admit(&app, source, route.via.as_ref()) {
         Ok(permit) => permit,
@@ -226,7 +254,8 @@ async fn serve(
     let Ok(connection) = Box::pin(app.broker.open(source, route.via.clone())).await else { return };
     let id = connection.id;
 
-    let cause = run_connection(&socket, Some(permit), connection, &app.broker, early).await;
+    let relay = InlineRelay { relay: &app.stun.machines, source: source.ip() };
+    let cause = run_connection(&socket, Some(permit), connection, &app.broker, preamble, &relay).await;
     drop(socket);
 
     let cause = Box::pin(route.verify(cause)).await;
@@ -242,11 +271,12 @@ async fn run_connection(
     mut permit: Option<JoinPermit>,
     connection: Connection,
     inbox: &impl Inbox,
-    early: Option<Box<EarlyRequest>>,
+    preamble: Box<Preamble>,
+    relay: &InlineRelay<'_>,
 ) -> Disconnect {
     let Connection { id, outbound, too_slow } = connection;
     let mut write = pin!(write_messages(socket, outbound, &mut permit));
-    let mut read = pin!(read_messages(socket, inbox, id, early));
+    let mut read = pin!(read_messages(socket, inbox, id, preamble, relay));
 
     let end = tokio::select! {
         end = &mut read => {
@@ -350,24 +380,56 @@ enum ReadEnd {
     Unreadable,
 }
 
-/// Reads messages at a limited rate and forwards them to the inbox until the connection closes.
+/// Reads messages and forwards them until the connection closes.
 async fn read_messages(
     socket: &Socket,
     inbox: &impl Inbox,
     conn: ConnId,
-    mut early: Option<Box<EarlyRequest>>,
+    preamble: Box<Preamble>,
+    relay: &InlineRelay<'_>,
 ) -> ReadEnd {
-    if let Some(request) = &early
-        && Box::pin(inbox.early(conn, request)).await.is_err()
-    {
-        return ReadEnd::Closed;
+    let Ok(early) = Box::pin(preamble.deliver(inbox, conn)).await else { return ReadEnd::Closed };
+    if let Some(end) = forward_messages(socket, inbox, conn, early, None).await {
+        return end;
     }
 
+    let as_page = Box::pin(async move {
+        let (to_relay, from_page) = mpsc::channel(inline_relay::MAX_WAITING_MESSAGES);
+        tokio::select! {
+            end = forward_messages(socket, inbox, conn, None, Some(&to_relay)) => end,
+            _ = relay.serve(socket, from_page) => None,
+        }
+    });
+    as_page.await.unwrap_or(ReadEnd::Closed)
+}
+
+/// Forwards text to the inbox at a limited rate, and binary messages to `relay`, which has its own
+/// limits. Without a `relay`, this returns `None` after the `hello` of a page.
+async fn forward_messages(
+    socket: &Socket,
+    inbox: &impl Inbox,
+    conn: ConnId,
+    mut early: Option<Box<EarlyRequest>>,
+    relay: Option<&mpsc::Sender<Bytes>>,
+) -> Option<ReadEnd> {
     let mut bucket = TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL);
     loop {
-        let delivery = Box::pin(forward_to_inbox(socket.receive().await, inbox, conn, &mut early));
+        let received = Box::new(socket.receive().await);
+        let is_page = match (&*received, relay) {
+            (Ok(Message::Binary(bytes)), Some(relay)) => {
+                Box::pin(relay.send(bytes.clone())).await.ok()?;
+                continue;
+            }
+            (Ok(Message::Text(text)), None) => inline_relay::is_page_hello(text),
+            _ => false,
+        };
+
+        let delivery = Box::pin(forward_to_inbox(*received, inbox, conn, &mut early));
         if let Err(end) = delivery.await {
-            return end;
+            return Some(end);
+        }
+        if is_page {
+            return None;
         }
 
         let delay = bucket.delay(Instant::now());

@@ -171,7 +171,8 @@ impl Server {
             controls.unwrap_or_else(|| Controls::new(&config, &keys.identity, &machines, &addresses));
         let access = Access::new(&config.access_limits, controls.gate().clone(), store.is_replicated());
         let linker = links::linker(&service, &handle, &keys, &listen_addrs, &access, &raft_group);
-        let (links, stun) = links::connect(&config, linker, &keys, &listen_addrs, &machines, channels);
+        let (links, stun) =
+            links::connect(&config, linker, &keys, &listen_addrs, &machines, channels, &tasks);
         let broker = broker(&config, &service, requests, stun, relay, &tasks)?;
 
         let probe_addr = probe_address(&listen_addrs);

@@ -28,6 +28,7 @@ use super::relays::Relays;
 use super::seed_identity::SeedIdentity;
 use crate::net::listen::listening_ips;
 use crate::relay::ListenAddrs;
+use crate::relay::members::MemberRelay;
 use crate::service::{Cluster, Service};
 use crate::store::seeds::SeedRow;
 use crate::types::seed_host::lookup;
@@ -45,6 +46,7 @@ pub(crate) struct Sites {
     machine: Mutex<Machine>,
     pub(crate) links: LinkTable,
     pub(crate) relays: Relays,
+    pub(crate) member_relay: MemberRelay,
     /// Limits the number of TURN streams that this server forwards to seeds.
     pub(super) tunnels: Arc<Semaphore>,
     /// Notified when the result of [`Self::seeds_of`] or [`Relays::server_states`] may have
@@ -81,6 +83,7 @@ impl Sites {
             machine: Mutex::new(Machine::read()),
             links: LinkTable::default(),
             relays: Relays::default(),
+            member_relay: MemberRelay::default(),
             tunnels: Arc::new(Semaphore::new(MAX_TUNNELS)),
             changed: Notify::new(),
         }

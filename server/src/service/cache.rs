@@ -211,6 +211,7 @@ impl Cache {
             home: None,
             open_join: cluster.open_join,
             admit_relayed: cluster.limits.admit_relayed,
+            origins: cluster.origins().cloned().collect(),
             stun: read(&self.stun),
         }
     }
@@ -224,6 +225,7 @@ impl Cache {
             home: Some(cluster.home),
             open_join: false,
             admit_relayed: false,
+            origins: Vec::new(),
             stun: read(&self.stun),
         }
     }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
+use meetpoint_broker::OriginPattern;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::secret::channel;
 use meetpoint_proto::seed::Host;
@@ -27,6 +28,8 @@ use crate::util::random;
 
 /// Clusters that one server is the home of. Each takes room in every table of the broker.
 const MAX_CLUSTERS: usize = 256;
+/// The first data format that stores allowed origins.
+const ORIGINS_SCHEMA: i64 = 24;
 
 /// A served cluster, as it is at one moment.
 pub(crate) struct Cluster {
@@ -37,6 +40,10 @@ pub(crate) struct Cluster {
     pub(crate) effective: EffectiveNetwork,
     pub(crate) created_ms: i64,
     pub(crate) open_join: bool,
+    /// The allowed origins that are stored in the registry.
+    pub(crate) allowed_origins: Vec<OriginPattern>,
+    /// The additional origins from `--allow-origin`.
+    pub(crate) configured_origins: Vec<OriginPattern>,
     pub(crate) limits: ClusterLimits,
     /// Ordered by name.
     pub(crate) seeds: Vec<SeedRow>,
@@ -56,7 +63,12 @@ pub(crate) struct Established {
 
 impl Cluster {
     /// A registered cluster as it is served now.
-    pub(super) fn new(row: ClusterRow, seeds: Vec<SeedRow>, open_join: bool) -> Self {
+    pub(super) fn new(
+        row: ClusterRow,
+        seeds: Vec<SeedRow>,
+        open_join: bool,
+        configured_origins: Vec<OriginPattern>,
+    ) -> Self {
         // No change that violates the rules is committed, so this fails only with a damaged registry.
         let effective = effective(row.kind, &seeds).unwrap_or_else(|code| {
             error!(
@@ -76,10 +88,17 @@ impl Cluster {
             effective,
             created_ms: row.created_ms,
             open_join,
+            allowed_origins: row.allowed_origins,
+            configured_origins,
             limits: ClusterLimits { admit_relayed: row.admit_relayed, max_nodes: row.max_nodes },
             seeds,
             key: SigningKey::from_bytes(&row.signing_key),
         }
+    }
+
+    /// Returns all origins from which web pages may join.
+    pub(crate) fn origins(&self) -> impl Iterator<Item = &OriginPattern> {
+        self.allowed_origins.iter().chain(&self.configured_origins)
     }
 
     /// The key that verifies the cluster's certificates.
@@ -270,6 +289,32 @@ impl Service {
             })
         });
         removed.await
+    }
+
+    /// Replaces a cluster's stored list of allowed origins.
+    pub(crate) async fn set_origins(
+        &self,
+        now: UnixMs,
+        actor: &Actor,
+        cluster: &str,
+        origins: &[OriginPattern],
+    ) -> Result<(), ServiceError> {
+        let cluster = self.cluster(cluster)?;
+        self.require_schema(ORIGINS_SCHEMA).await?;
+
+        let mut origins: Vec<String> = origins.iter().map(ToString::to_string).collect();
+        origins.sort();
+        origins.dedup();
+
+        let actor = *actor;
+        let stored = self.store.write(move |tx| {
+            Box::pin(async move {
+                clusters::set_origins(tx, cluster.id, &origins).await?;
+                let detail = json!({ "allowed_origins": origins });
+                record(tx, now, &actor, Action::ClusterChange, cluster.name.as_str(), detail).await
+            })
+        });
+        stored.await
     }
 
     /// Changes the given limits, and returns the updated cluster.

@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use meetpoint_broker::{ClusterConfig, Input};
+use meetpoint_broker::{ClusterConfig, Input, OriginPattern};
 use meetpoint_proto::{ClusterName, ClusterNetwork, Code, NodeId, SeedAddr, SeedStatus};
 use meetpoint_turn::{Secrets, User};
 use tokio::sync::mpsc;
@@ -45,6 +45,7 @@ pub(super) struct Publisher {
     pub(super) data: Weak<DataDir>,
     /// Nodes of the cluster `default` join without a token.
     pub(super) open_join: bool,
+    pub(super) configured_origins: Vec<OriginPattern>,
     /// The secret from which the keys are derived that sign welcomes to foreign clusters.
     pub(super) welcome_secret: [u8; 32],
     /// The clusters as they were last sent to the broker.
@@ -155,8 +156,9 @@ impl Publisher {
     fn clusters(&self, rows: Vec<(ClusterRow, Vec<SeedRow>)>) {
         let before = self.cache.clusters();
         let of = |(row, seeds): (ClusterRow, _)| {
-            let open_join = self.open_join && row.name.as_str() == DEFAULT_CLUSTER;
-            Arc::new(Cluster::new(row, seeds, open_join))
+            let is_default = row.name.as_str() == DEFAULT_CLUSTER;
+            let origins = if is_default { self.configured_origins.clone() } else { Vec::new() };
+            Arc::new(Cluster::new(row, seeds, self.open_join && is_default, origins))
         };
         let now: Vec<Arc<Cluster>> = rows.into_iter().map(of).collect();
         let by_name = now.iter().map(|cluster| (cluster.name.clone(), Arc::clone(cluster)));
@@ -244,6 +246,7 @@ impl Publisher {
             let before = self.served.get(&config.name);
             before.is_none_or(|before| {
                 (before.effective, before.admit_relayed) != (config.effective, config.admit_relayed)
+                    || before.origins != config.origins
             })
         };
         let changed = now.values().filter(is_new).cloned().map(Input::Cluster);

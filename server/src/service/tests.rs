@@ -57,6 +57,7 @@ pub(crate) async fn open(store: Store, data: Arc<DataDir>, broker: Option<Broker
         broker,
         stun: Vec::new(),
         open_join: false,
+        configured_origins: Vec::new(),
         relay_users: Users::default(),
         credential_grace: Duration::ZERO,
     };
@@ -122,6 +123,7 @@ pub(super) fn request(key: u8, name: &str, token: &JoinToken) -> AdmitRequest {
         instance: None,
         renamable: false,
         pass: None,
+        page: false,
         digest: FrameDigest::default(),
     };
     let challenge = Challenge::new(Nonce::from_bytes([5; 32]), PublicKey::from_bytes([6; 32]), None);

@@ -1,5 +1,6 @@
 //! Stores clusters and their limits.
 
+use meetpoint_broker::OriginPattern;
 use meetpoint_proto::{ClusterName, ClusterNetwork};
 use sqlx::SqliteExecutor;
 
@@ -22,6 +23,7 @@ pub(crate) struct ClusterRow {
     pub(crate) admit_relayed: bool,
     /// The maximum number of nodes.
     pub(crate) max_nodes: i64,
+    pub(crate) allowed_origins: Vec<OriginPattern>,
 }
 
 /// The settings of a cluster that the operator may change.
@@ -39,6 +41,7 @@ struct Raw {
     created_ms: i64,
     admit_relayed: i64,
     max_nodes: i64,
+    allowed_origins: String,
 }
 
 impl TryFrom<Raw> for ClusterRow {
@@ -53,6 +56,8 @@ impl TryFrom<Raw> for ClusterRow {
             created_ms: raw.created_ms,
             admit_relayed: raw.admit_relayed != 0,
             max_nodes: raw.max_nodes,
+            // A newer version may have stored a pattern that this one does not support.
+            allowed_origins: raw.allowed_origins.split(' ').filter_map(|text| text.parse().ok()).collect(),
         })
     }
 }
@@ -61,7 +66,7 @@ impl TryFrom<Raw> for ClusterRow {
 pub(crate) async fn all(db: impl SqliteExecutor<'_>) -> Result<Vec<ClusterRow>, StoreError> {
     let rows = sqlx::query_as!(
         Raw,
-        r#"SELECT id AS "id!", name, kind, signing_key, created_ms, admit_relayed, max_nodes
+        r#"SELECT id AS "id!", name, kind, signing_key, created_ms, admit_relayed, max_nodes, allowed_origins
            FROM clusters JOIN node_counts ON cluster_id = id ORDER BY name"#
     )
     .fetch_all(db)
@@ -102,6 +107,20 @@ pub(crate) async fn set_limits(
         .execute(&mut **tx)
         .await?;
     sqlx::query!("UPDATE node_counts SET max_nodes = ? WHERE cluster_id = ?", max_nodes, cluster.0)
+        .execute(&mut **tx)
+        .await?;
+    tx.mark_changed(Change::Clusters);
+    Ok(())
+}
+
+/// Replaces the allowed origins, which must be in normalized form.
+pub(crate) async fn set_origins(
+    tx: &mut Tx,
+    cluster: ClusterId,
+    origins: &[String],
+) -> Result<(), StoreError> {
+    let origins = origins.join(" ");
+    sqlx::query!("UPDATE clusters SET allowed_origins = ? WHERE id = ?", origins, cluster.0)
         .execute(&mut **tx)
         .await?;
     tx.mark_changed(Change::Clusters);

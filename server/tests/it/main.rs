@@ -27,6 +27,7 @@ mod names;
 mod node;
 mod offline;
 mod ops;
+mod pages;
 mod passes;
 mod paths;
 mod relay;

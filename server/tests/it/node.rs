@@ -24,7 +24,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A control connection.
 pub(crate) struct Control {
-    socket: WebSocketStream<TcpStream>,
+    pub(crate) socket: WebSocketStream<TcpStream>,
 }
 
 impl Control {
@@ -155,6 +155,7 @@ pub(crate) struct Node {
     pub(crate) pass: Option<Pass>,
     pub(crate) ephemeral: bool,
     pub(crate) renamable: bool,
+    pub(crate) page: bool,
     pub(crate) secrets: Vec<ClusterSecret>,
     pub(crate) session: Option<ResumeToken>,
     pub(crate) certificate: Option<CertificateText>,
@@ -173,6 +174,7 @@ impl Node {
             pass: None,
             ephemeral: false,
             renamable: false,
+            page: false,
             secrets: Vec::new(),
             session: None,
             certificate: None,
@@ -213,6 +215,7 @@ impl Node {
             instance: Some(self.instance),
             renamable: self.renamable,
             pass: self.pass.clone(),
+            page: self.page,
             digest: FrameDigest::default(),
         }
     }

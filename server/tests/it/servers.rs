@@ -20,6 +20,8 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::client::{Reply, get};
+use crate::node::Node;
+use crate::pages::assert_rejected;
 use crate::running::config;
 
 /// Timeout for any step of a test: longer than the server ever takes.
@@ -120,6 +122,12 @@ async fn each_server_reports_its_own_health_and_metrics() {
         let path = format!("/v1/clusters/default/seeds/{name}");
         until(second.http, &path, token.trim(), |seed| seed.json()["status"] == "up").await;
     }
+
+    // The follower reports the origin of the connections that it holds.
+    let join_token = std::fs::read_to_string(first.data.join("join-token")).unwrap();
+    let node = Node::new(1, "alice", &join_token.trim().parse().unwrap());
+    assert_rejected(second.http, "https://example.com", &node).await;
+
     first.stop.cancel();
     second.stop.cancel();
     for server in running {

@@ -99,7 +99,7 @@ impl ListenerRole {
 
 impl Listeners {
     pub(crate) fn new(datagrams: &[Listener], streams: &[StreamListener]) -> Result<Self, ConfigError> {
-        if !(1..=MAX_LISTENERS).contains(&datagrams.len()) {
+        if datagrams.len() > MAX_LISTENERS || (datagrams.is_empty() && streams.is_empty()) {
             return Err(ConfigError::ListenerCount);
         }
         if streams.len() > MAX_STREAM_LISTENERS {

@@ -125,7 +125,8 @@ impl Findings {
             Some(StunOutcome::Proven | StunOutcome::Unsolicited) => Some(NetworkClass::PublicReachable),
             Some(StunOutcome::Answered) | None => None,
         };
-        let party = |class, behavior| Party { name: "", present: true, class, behavior, polls: false };
+        let party =
+            |class, behavior| Party { name: "", present: true, class, behavior, polls: false, page: false };
         let own = party(class, self.known());
         let how = |(mapping, filtering)| {
             let mut behavior = NatBehavior::default();

@@ -24,13 +24,20 @@ pub(super) struct Node {
     pub(super) refused: Option<Refusal>,
 }
 
-/// A node's connection to the server. Earlier releases omit both fields.
+/// A node's connection to the server. Earlier releases omit some fields.
 #[derive(Deserialize)]
 pub(super) struct Presence {
     #[serde(default)]
     pub(super) long_polling: bool,
     #[serde(default)]
     pub(super) offers: Vec<Offer>,
+    pub(super) source: Option<String>,
+    pub(super) page: Option<Page>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Page {
+    pub(super) origin: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -54,6 +61,18 @@ pub(super) struct RemovedNodes {
 }
 
 impl Node {
+    /// Returns the session of a node that runs in a web page.
+    pub(super) fn page_session(&self) -> Option<&Presence> {
+        self.presence.as_ref().filter(|presence| presence.page.is_some())
+    }
+
+    pub(super) fn reachability_text(&self) -> String {
+        match self.page_session() {
+            Some(_) => "web page".to_owned(),
+            None => reachability_text(self.reachability.as_deref()),
+        }
+    }
+
     pub(super) fn tags_text(&self) -> Option<String> {
         tags_text(&self.tags)
     }

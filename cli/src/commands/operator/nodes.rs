@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::answer::parse;
 use super::client::{Access, Client};
 use super::machines::{self, PendingMachine};
-use super::node::{Node, Refusal, RemovedNodes, index_of, reachability_text};
+use super::node::{Node, Refusal, RemovedNodes, index_of};
 use super::{PAGE_SIZE, or_dash, show_answer};
 use crate::args::{ClusterArgs, NodesArgs};
 use crate::exit::Failure;
@@ -96,9 +96,10 @@ fn node_table(list: &[Node]) -> String {
     for node in list {
         // Other nodes of the machine have other ports.
         let observed = node.public_address.as_ref().or(node.observed.as_ref());
+        let observed = observed.or_else(|| node.page_session()?.source.as_ref());
         let observed = observed.and_then(|addr| addr.parse::<SocketAddr>().ok());
         let address = or_dash(observed.map(|addr| addr.ip()));
-        let reachability = reachability_text(node.reachability.as_deref());
+        let reachability = node.reachability_text();
         table.row([node.name.clone(), node.state().to_owned(), reachability, address]);
     }
     table.optional_column("OWNER", list.iter().map(|node| node.owner.clone()));
@@ -111,11 +112,13 @@ fn details_text(details: NodeDetails) -> String {
     let node = details.node;
     let state = node.state();
     let tags = node.tags_text();
+    let reachability = node.reachability_text();
+    let origin = node.page_session().and_then(|session| session.page.as_ref()?.origin.clone());
     let mut lines = vec![
         ("name", node.name),
         ("id", node.id),
         ("state", state.to_owned()),
-        ("reachability", reachability_text(node.reachability.as_deref())),
+        ("reachability", reachability),
         ("class", format!("{} ({})", or_dash(details.class), or_dash(details.evidence))),
         ("address", or_dash(node.observed)),
         ("version", details.version),
@@ -123,7 +126,9 @@ fn details_text(details: NodeDetails) -> String {
         ("last seen", date::utc(details.last_seen_unix_ms)),
         ("join token", or_dash(node.join_token)),
     ];
-    for (what, value) in [("owner", node.owner), ("tags", tags), ("issuer", details.issuer)] {
+    for (what, value) in
+        [("owner", node.owner), ("tags", tags), ("issuer", details.issuer), ("origin", origin)]
+    {
         lines.extend(value.map(|value| (what, printable(&value))));
     }
     if node.presence.as_ref().is_some_and(|presence| presence.long_polling) {

@@ -23,6 +23,7 @@ use meetpoint_proto::{
 #[cfg(doc)]
 use super::Output;
 use super::{HolderReport, LeaseChange, LeaseChanged, LeaseHolder, RoomBan, RoomBanKey, Seeds};
+use crate::origin::OriginPattern;
 
 /// One control connection, numbered by the shell. A number is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -449,6 +450,8 @@ pub struct ClusterConfig {
     pub open_join: bool,
     /// Admits nodes that can only be relayed.
     pub admit_relayed: bool,
+    /// The origins from which web pages may join.
+    pub origins: Vec<OriginPattern>,
     /// The STUN servers that observe the nodes' addresses; one entry for each address family.
     pub stun: Vec<StunServer>,
 }

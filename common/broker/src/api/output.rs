@@ -118,6 +118,15 @@ pub enum Output {
         /// The presence that the credential names.
         presence: PresenceId,
     },
+    /// Issue a credential for the member relay, and send it in [`ServerMessage::MemberRelay`].
+    MemberRelay {
+        /// The member's connection.
+        conn: ConnId,
+        /// The member's session.
+        presence: PresenceId,
+        /// When the credential expires, as a Unix timestamp in seconds.
+        until_unix_s: u64,
+    },
     /// Have the STUN server send a dial-back.
     DialBack {
         /// The node's connection. The STUN server that this node uses sends the dial-back.

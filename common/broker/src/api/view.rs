@@ -106,6 +106,10 @@ pub struct PresenceView {
     pub source: SocketAddr,
     /// Whether its control channel uses long polling.
     pub polls: bool,
+    /// Whether the node is a page.
+    pub is_page: bool,
+    /// The origin of the website, if a browser has opened the connection.
+    pub origin: Option<String>,
     /// The node's class; `None` until that is determined.
     pub class: Option<(NetworkClass, Evidence)>,
     /// Whether the node can only be relayed.

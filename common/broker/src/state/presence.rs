@@ -42,6 +42,10 @@ pub(crate) struct Presence {
     pub(crate) local_ip: IpAddr,
     /// The node is in the server's private network: it has come from its own private address.
     pub(crate) is_inside: bool,
+    /// If the node is a page, the source address of its control connection.
+    pub(crate) page_ip: Option<IpAddr>,
+    /// When the node last received a credential for the member relay.
+    pub(crate) member_relay_offered_at: Option<Instant>,
     pub(crate) certificate: CertificateText,
     /// The registry is asked for a new certificate.
     pub(crate) renewing: bool,
@@ -195,6 +199,8 @@ impl Presence {
             capabilities: Vec::new(),
             local_ip,
             is_inside: false,
+            page_ip: None,
+            member_relay_offered_at: None,
             certificate,
             renewing: false,
             is_outdated: false,
@@ -250,6 +256,10 @@ impl Presence {
                 tickets.clear();
             }
         }
+    }
+
+    pub(crate) fn is_page(&self) -> bool {
+        self.page_ip.is_some()
     }
 
     pub(crate) fn peer_info(&self) -> PeerInfo {
@@ -351,6 +361,8 @@ impl Presence {
             name: self.name.clone(),
             source: conn.source,
             polls: conn.polls,
+            is_page: self.is_page(),
+            origin: conn.origin.as_deref().map(str::to_owned),
             class: self.class.map(|found| (found.class, found.evidence)),
             relayed: self.class.is_some_and(|found| found.relayed),
             reachability: self.reachability(),

@@ -13,6 +13,8 @@ mod mapped;
 mod membership;
 mod names;
 mod observations;
+mod origins;
+mod pages;
 mod reachability;
 mod refused;
 mod reports;

@@ -27,7 +27,7 @@ fn join_held(rig: &mut Rig, hello: &Hello, n: u8) -> ConnId {
     conn
 }
 
-fn newest_record(rig: &Rig, of: ConnId) -> Option<PresenceRecord> {
+pub(crate) fn newest_record(rig: &Rig, of: ConnId) -> Option<PresenceRecord> {
     rig.log.iter().rev().find_map(|output| match output {
         Output::Record { conn, record } if *conn == of => Some((**record).clone()),
         _ => None,

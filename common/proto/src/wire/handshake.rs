@@ -72,6 +72,9 @@ pub struct Hello {
     /// The node's pass. Servers ignore it in a hello of revision 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pass: Option<Pass>,
+    /// Whether the node is a page, which has no UDP socket. Servers ignore this in revision 0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub page: bool,
     /// The digest of the frame that this message came in.
     #[serde(skip)]
     pub digest: FrameDigest,

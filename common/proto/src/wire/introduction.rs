@@ -54,6 +54,9 @@ pub struct Introduction {
     /// Absent if the cluster has no rules, and the peer neither owner nor tags. Only the home server's counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permit: Option<Box<Permit>>,
+    /// Set if the peer is a page. Lists the IP addresses at which the server has seen the page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page: Option<Vec<IpAddr>>,
 }
 
 /// Ports of an address that the server has observed.

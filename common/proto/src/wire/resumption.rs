@@ -55,4 +55,10 @@ pub struct PresenceRecord {
     pub node_addr: Option<SocketAddr>,
     /// As in [`Hello`].
     pub local_ip: IpAddr,
+    /// As in [`Hello`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub page: bool,
+    /// The `Origin` header of the connection, if a browser has opened it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
 }

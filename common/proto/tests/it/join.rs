@@ -37,6 +37,7 @@ fn hello() -> Hello {
         instance: None,
         renamable: false,
         pass: None,
+        page: false,
         digest: FrameDigest::default(),
     }
 }

@@ -146,6 +146,7 @@ fn hello(revision: u16) -> Hello {
         instance: None,
         renamable: false,
         pass: None,
+        page: false,
         digest: FrameDigest::default(),
     }
 }

@@ -35,6 +35,7 @@ impl Agent {
         }
         self.env.event(Event::Joined { effective, kind, again: is_rejoin });
 
+        self.env.has_session = true;
         self.present.clear();
         self.reported_candidates = None;
         self.relay_list = RelayList::default();
@@ -102,6 +103,7 @@ impl Agent {
 
     /// Handles the loss of the session by stopping everything that depends on the server.
     pub(super) fn on_session_ended(&mut self, now: Instant) {
+        self.env.has_session = false;
         self.reset_power();
         self.nat.stop(&mut self.env);
         self.leases.server_lost();
@@ -167,10 +169,11 @@ impl Agent {
         // wakes.
         self.power.stun = if self.env.is_resting { membership.stun.take() } else { None };
 
-        self.sites = Sites::new(&membership, &self.network, &self.relay_list);
+        self.sites = Sites::new(&membership, &self.network, &self.relay_list, self.env.is_page);
         self.network.set_reach(Reach {
             private_only: membership.effective == EffectiveNetwork::Private || self.env.is_private_only(),
-            loopback: membership.local.is_loopback(),
+            // A page does not know its local address, and only sends through the relay or WebRTC.
+            loopback: membership.local.is_loopback() || self.env.is_page,
             local: membership.local,
             alternates: self.sites.alternates(),
         });
@@ -200,7 +203,9 @@ impl Agent {
         let endpoints = &self.sites.endpoints;
         let can_reach_stun =
             endpoints.iter().any(|endpoint| self.network.has_uplink(endpoint.server.primary.is_ipv6()));
-        if !can_reach_stun {
+        if self.env.is_page {
+            self.relays.home.skip_udp();
+        } else if !can_reach_stun {
             // Being unable to send a Binding request is treated like getting no response.
             self.relays.await_udp(now);
         }
@@ -262,7 +267,7 @@ impl Agent {
             self.power.stun = renewal.stun;
         } else if membership.stun.is_some() && renewal.stun.is_some() {
             membership.stun = renewal.stun;
-            self.sites = Sites::new(membership, &self.network, &self.relay_list);
+            self.sites = Sites::new(membership, &self.network, &self.relay_list, self.env.is_page);
             if let Some(servers) = nat_servers(membership, &self.sites) {
                 self.nat.renew(&self.network, now, servers);
             }

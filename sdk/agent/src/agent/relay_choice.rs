@@ -12,6 +12,7 @@ use crate::path;
 impl Agent {
     pub(super) fn server_chooses_relays(&self) -> bool {
         self.control.is_member()
+            && !self.env.is_page
             && self.membership.as_ref().is_some_and(|server| server.revision >= TAKES_RELAY_CHOICE)
     }
 
@@ -29,9 +30,9 @@ impl Agent {
         servers.truncate(MAX_OTHER_SITES);
         closed.truncate(MAX_RELAYS);
         let has_other_servers = servers != self.relay_list.servers;
-        self.relay_list = RelayList { servers, closed };
+        self.relay_list = RelayList { servers, closed, members: None };
         if has_other_servers {
-            self.sites = Sites::new(membership, &self.network, &self.relay_list);
+            self.sites = Sites::new(membership, &self.network, &self.relay_list, self.env.is_page);
         }
         self.choose_relay();
         self.replace_relays(now);

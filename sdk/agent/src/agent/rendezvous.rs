@@ -361,6 +361,7 @@ impl Agent {
             probe: false,
             traceparent: None,
             permit: None,
+            page: None,
         };
         self.introduced_by_peer(now, introduction);
         Some(())

@@ -10,8 +10,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use meetpoint_proto::addr;
 use meetpoint_proto::wire::{MAX_OTHER_SITES, StunAccess, StunServer};
+use meetpoint_proto::{EffectiveNetwork, addr};
 use web_time::{Duration, Instant};
 
 use crate::api::UNKNOWN_SERVER_IP;
@@ -48,12 +48,18 @@ pub(super) struct RelayList {
     pub(super) servers: Vec<StunAccess>,
     /// The identifying IP addresses of relays that are not accepting new clients.
     pub(super) closed: Vec<IpAddr>,
+    /// The member relay, if this node has needed it in an effectively PRIVATE cluster.
+    pub(super) members: Option<StunAccess>,
 }
 
 impl Sites {
     /// Collects the advertised sites and sorts them by preference.
-    pub(super) fn new(membership: &WelcomeInfo, network: &Network, list: &RelayList) -> Self {
-        let Some(mut first) = membership.stun.clone() else { return Self::default() };
+    pub(super) fn new(membership: &WelcomeInfo, network: &Network, list: &RelayList, is_page: bool) -> Self {
+        let first = match membership.effective {
+            EffectiveNetwork::Public => &membership.stun,
+            EffectiveNetwork::Private => &list.members,
+        };
+        let Some(mut first) = first.clone() else { return Self::default() };
         let control_ip = membership.server;
         let round_trip = membership.round_trip;
 
@@ -70,7 +76,10 @@ impl Sites {
 
         let mut sites = Self::default();
         for access in all {
-            let stun = usable_stun_servers(&access, control_ip);
+            // A page cannot resolve the server's name, but the relay runs on the same machine.
+            let relay_ip =
+                if is_page && control_ip == UNKNOWN_SERVER_IP { access.relay.first() } else { None };
+            let stun = usable_stun_servers(&access, relay_ip.copied().unwrap_or(control_ip));
 
             // If the control connection goes to the same machine, use its address for TCP and TLS
             // streams too, because it is known to work.
@@ -93,7 +102,10 @@ impl Sites {
             (relay.stun.is_empty(), relay.stun.iter().map(rank).min())
         });
 
-        if let Some(credential) = credential {
+        if is_page {
+            // A page cannot reach other servers, and its traffic to a seed passes through its own server.
+            small::sort_by_key(&mut sites.relays, |relay| relay.access.seed.is_some());
+        } else if let Some(credential) = credential {
             let replicas = list
                 .servers
                 .iter()

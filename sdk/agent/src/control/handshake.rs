@@ -14,7 +14,7 @@ use meetpoint_proto::join::{Domain, Transcript};
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
     CertificateText, Challenge, ClientMessage, EarlyJoin, FrameDigest, Hello, MAX_SECRETS, PROTOCOL_VERSION,
-    Proof, REVISION, Refusal, TAKES_PERMITS, Welcome,
+    Proof, REVISION, Refusal, TAKES_PAGES, TAKES_PERMITS, Welcome,
 };
 use meetpoint_proto::{
     Certificate, ClusterNetwork, ClusterSecret, Code, EffectiveNetwork, NodeId, Nonce, PublicKey,
@@ -128,6 +128,10 @@ impl Handshake {
         if pinned_key.is_some_and(|pinned_key| pinned_key != cluster_key) {
             let detail = "the server's cluster key does not match the pinned key";
             return Err(Refusal::new(Code::BadSignature).detail(detail));
+        }
+        if env.is_page && revision < TAKES_PAGES {
+            let hint = "the server is too old to support web pages; upgrade the server".to_owned();
+            return Err(Refusal { hint, ..Refusal::new(Code::ProtocolVersion) });
         }
         if env.pass.is_some() && revision < TAKES_PERMITS {
             return Err(passes::unsupported());
@@ -305,6 +309,7 @@ fn build_hello(env: &mut Env, local_ip: IpAddr, resume: Option<ResumeToken>) -> 
         instance: Some(instance),
         renamable: config.renamable || env.pass.is_some(),
         pass: env.pass.clone(),
+        page: env.is_page,
         digest: FrameDigest::default(),
     }
 }

@@ -31,6 +31,7 @@ const FINAL_REFUSALS: &[Code] = &[
     Code::BadSecret,
     Code::BadPass,
     Code::LockedOut,
+    Code::OriginNotAllowed,
     Code::NotHome,
     Code::Replaced,
     Code::KeyInUse,

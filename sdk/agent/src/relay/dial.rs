@@ -73,7 +73,11 @@ pub(super) struct Dial {
 impl Dial {
     /// Starts a race over all routes to the relay. Streams of an earlier race remain part of it.
     pub(super) fn start(&mut self, now: Instant, env: &mut Env, server: &Server, prefers_http: bool) {
-        self.untried = routes(server, prefers_http);
+        self.untried = if env.is_page || server.is_member_relay() {
+            route_through_server(env, server).into_iter().collect()
+        } else {
+            routes(server, prefers_http)
+        };
         self.open_next(now, env);
     }
 
@@ -147,6 +151,17 @@ impl Dial {
             }
         }
     }
+}
+
+/// Returns the route that only uses the address of the control channel.
+fn route_through_server(env: &Env, server: &Server) -> Option<Route> {
+    let to = SocketAddr::new(server.ip, HTTP_PORT);
+    if server.access.seed.is_some() {
+        return Some(Route { transport: StreamTransport::ViaServer, to });
+    }
+
+    // A page carries this stream on its control connection, so it has to join first.
+    env.has_session.then_some(Route { transport: StreamTransport::HttpPort, to })
 }
 
 /// All routes to a relay, in the order in which they are tried.

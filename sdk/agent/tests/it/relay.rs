@@ -152,3 +152,35 @@ fn a_stream_is_asked_with_the_welcomes_nonce() {
         asked.map(|(socket, _, payload)| (*socket, carries_it(payload))).collect();
     assert_eq!(asked, [(Socket::Main, false), (Socket::Stream(opened[0].0), true)]);
 }
+
+#[test]
+fn a_page_allocates_immediately_and_only_through_its_server() {
+    for (seed, expected) in [(None, StreamTransport::HttpPort), (Some("seed"), StreamTransport::ViaServer)] {
+        let mut rig = Rig::new(1);
+        rig.agent.set_page();
+        rig.input(Input::Interfaces { list: Vec::new(), port_v4: None, port_v6: None });
+        rig.join_with(|welcome| {
+            welcome.stun = Some(StunAccess { seed: seed.map(str::to_owned), ..access(true) })
+        });
+
+        let opened = streams(&rig.take());
+        let [(stream, transport)] = opened[..] else { panic!("{opened:?}") };
+        assert_eq!(transport, expected);
+
+        rig.input(Input::Stream { stream, open: true });
+        assert_eq!(allocates(&rig), [Socket::Stream(stream)]);
+        assert_eq!(rig.sent.len(), 1);
+    }
+}
+
+#[test]
+fn the_member_relay_cannot_direct_a_private_node_to_another_host() {
+    let mut rig = Rig::new(1);
+    rig.join_with(|welcome| welcome.effective = EffectiveNetwork::Private);
+    rig.tell(ServerMessage::MemberRelay(Box::new(access(true))));
+    rig.advance(1_500 * MS);
+
+    let opened = streams(&rig.take());
+    assert!(matches!(opened[..], [(_, StreamTransport::ViaServer)]), "{opened:?}");
+    assert_eq!(rig.sent, []);
+}

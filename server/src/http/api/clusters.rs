@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use meetpoint_broker::OriginPattern;
 use meetpoint_proto::{ClusterName, ClusterNetwork, PublicKey};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -16,6 +17,8 @@ use crate::util::clock::UnixMs;
 
 /// The highest `max_nodes` of a cluster: about 200 MB of registry.
 const MAX_NODES: u32 = 1_000_000;
+/// The maximum number of stored origins per cluster. Each joining page is compared with all of them.
+const MAX_ORIGINS: usize = 64;
 
 /// A cluster served by this server.
 #[derive(Serialize, ToSchema)]
@@ -43,6 +46,10 @@ pub(crate) struct ClusterView {
     open_join: bool,
     /// Whether the cluster admits nodes that are reachable only through a relay.
     admit_relayed: bool,
+    /// The origins from which web pages may join.
+    allowed_origins: Vec<String>,
+    /// Additional allowed origins from the server's `--allow-origin` setting.
+    configured_origins: Vec<String>,
     /// The maximum number of registered nodes. `null` for a foreign cluster.
     #[schema(example = 100_000)]
     max_nodes: Option<i64>,
@@ -60,6 +67,11 @@ pub(crate) struct ClusterView {
 pub(crate) struct ClusterChange {
     /// Whether to admit nodes that are reachable only through a relay.
     admit_relayed: Option<bool>,
+    /// Replaces the origins from which web pages may join. Each has the form `https://example.org`,
+    /// `https://*.example.org`, `http://localhost:*` or `*`. Pages that are no longer allowed are
+    /// disconnected.
+    #[schema(max_items = 64)]
+    allowed_origins: Option<Vec<String>>,
     /// The maximum number of registered nodes. Lowering the limit does not remove existing nodes.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 1_000_000, example = 1000)]
@@ -219,7 +231,11 @@ pub(crate) async fn change(
         let detail = format!("max_nodes: must be between 1 and {MAX_NODES}, got {max_nodes}");
         return Err(Problem::new(ProblemCode::Invalid, detail));
     }
-    let ClusterChange { admit_relayed, max_nodes } = change;
+    let ClusterChange { admit_relayed, allowed_origins, max_nodes } = change;
+    if let Some(origins) = allowed_origins {
+        app.service.set_origins(UnixMs::now(), &actor, &cluster, &parse_origins(&origins)?).await?;
+    }
+
     let max_nodes = max_nodes.map(i64::from);
     let changed =
         app.service.limit_cluster(UnixMs::now(), &actor, &cluster, admit_relayed, max_nodes).await?;
@@ -227,6 +243,20 @@ pub(crate) async fn change(
         crate::http::state::missing_relay::log(&app);
     }
     Ok(Json(view(&app, &changed).await?))
+}
+
+fn parse_origins(texts: &[String]) -> Result<Vec<OriginPattern>, Problem> {
+    let invalid = |reason| Problem::new(ProblemCode::Invalid, format!("allowed_origins: {reason}"));
+    if texts.len() > MAX_ORIGINS {
+        return Err(invalid(format!(
+            "too many origins (limit {MAX_ORIGINS}); use a wildcard for subdomains"
+        )));
+    }
+
+    texts
+        .iter()
+        .map(|text| text.parse::<OriginPattern>().map_err(|error| invalid(error.to_string())))
+        .collect()
 }
 
 async fn view(app: &App, cluster: &Cluster) -> Result<ClusterView, Problem> {
@@ -239,6 +269,8 @@ async fn view(app: &App, cluster: &Cluster) -> Result<ClusterView, Problem> {
         public_key: cluster.public_key().to_string(),
         open_join: cluster.open_join,
         admit_relayed: cluster.limits.admit_relayed,
+        allowed_origins: cluster.allowed_origins.iter().map(ToString::to_string).collect(),
+        configured_origins: cluster.configured_origins.iter().map(ToString::to_string).collect(),
         max_nodes: Some(cluster.limits.max_nodes),
         nodes: app.service.node_count(name.as_str()).await?,
         nodes_present: app.broker.query(move |broker| broker.present(&name)).await?,
@@ -256,6 +288,8 @@ async fn foreign_view(app: &App, cluster: &Foreign) -> Result<ClusterView, Probl
         public_key: cluster.home.to_string(),
         open_join: false,
         admit_relayed: false,
+        allowed_origins: Vec::new(),
+        configured_origins: Vec::new(),
         max_nodes: None,
         nodes: 0,
         created_unix_ms: cluster.created_ms,

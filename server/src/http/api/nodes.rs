@@ -158,6 +158,8 @@ pub(crate) struct Presence {
     /// Whether the control channel has fallen back to HTTP long polling because WebSockets are
     /// blocked.
     long_polling: bool,
+    /// Set if the node runs in a web page.
+    page: Option<PageView>,
     /// The smoothed round-trip time of the control channel, in milliseconds.
     rtt_ms: Option<f64>,
     /// The services that the node offers, for example with `meetpoint up --offer`. At most 64 are
@@ -165,6 +167,13 @@ pub(crate) struct Presence {
     offers: Vec<OfferView>,
     /// When the session started, in milliseconds since the Unix epoch.
     since_unix_ms: i64,
+}
+
+/// The details of a node that runs in a web page.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct PageView {
+    /// The origin of the website, or `null` if the WebAssembly module runs outside a browser.
+    origin: Option<String>,
 }
 
 /// A service that a node offers to other nodes.
@@ -260,6 +269,7 @@ impl Presence {
             nat_depth: behavior.depth.map(|depth| Depth { at_most: depth.at_most, proven: depth.proven }),
             udp_blocked: behavior.udp_blocked,
             long_polling: view.polls,
+            page: view.is_page.then(|| PageView { origin: view.origin.clone() }),
             rtt_ms: view.rtt.map(|rtt| rtt.as_secs_f64() * 1000.0),
             offers: view.offers.iter().map(OfferView::from).collect(),
             since_unix_ms: now.minus(view.since.elapsed()).0,

@@ -30,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 use utoipa::ToSchema;
 
 use self::delivery::{Delivery, Poll};
-use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, Route, admit, handshake_headers};
+use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, Route, admit, handshake_headers, origin};
 use crate::http::App;
 use crate::http::control::join_limiter::JoinPermit;
 use crate::http::middleware::extract::Body;
@@ -163,8 +163,9 @@ pub(crate) async fn open(
     let source = addr::unmap(source);
     let opened = match admit(&app, source, via.as_deref()) {
         Ok(permit) => {
+            let origin = origin::of_request(&headers);
             // A client that disconnects now must not leave the broker with a connection that has no task.
-            let token = app.finish(start(app.clone(), source, Route::new(via, hop), permit)).await;
+            let token = app.finish(start(app.clone(), source, Route::new(via, hop), origin, permit)).await;
             OpenedChannel { channel: Some(token.map_err(IntoResponse::into_response)?), rejected: None }
         }
         Err(refusal) => {
@@ -175,12 +176,22 @@ pub(crate) async fn open(
 }
 
 /// Registers a channel with the broker and starts its task. Returns its token.
-async fn start(app: App, source: SocketAddr, route: Route, permit: JoinPermit) -> Result<String, Problem> {
+async fn start(
+    app: App,
+    source: SocketAddr,
+    route: Route,
+    origin: Option<String>,
+    permit: JoinPermit,
+) -> Result<String, Problem> {
     let token = random::text()
         .map_err(|_| Problem::new(ProblemCode::Internal, "failed to generate a channel token"))?;
     let connection = app.broker.open(source, route.via.clone()).await?;
     let conn = connection.id;
     app.broker.tell(vec![Input::LongPolling { conn }]).await?;
+    if let Some(message) = &origin {
+        app.broker.text(conn, message).await?;
+    }
+
     let (polls, poll_queue) = mpsc::channel(MAX_REQUESTS_PER_CHANNEL);
     let closed = app.lifecycle.halt.child_token();
     let channel = Channel {

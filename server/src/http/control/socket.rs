@@ -123,6 +123,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         state.unsent.bytes.len() < BATCH_BYTES
     }
 
+    /// Buffers a binary message for the next flush.
+    pub(super) fn push_binary(&self, bytes: &[u8]) {
+        self.0.lock().push(OpCode::Data(Data::Binary), bytes);
+    }
+
     /// Buffers a close frame for the next flush.
     pub(super) fn push_close(&self) {
         self.0.lock().push(OpCode::Control(Control::Close), &u16::from(CloseCode::Normal).to_be_bytes());

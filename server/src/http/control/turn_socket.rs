@@ -7,7 +7,7 @@
 //! and timeouts.
 //!
 //! If the request includes [`SEED_RELAY_HEADER`], the client is connected to the relay on a seed
-//! instead of the one on this server.
+//! or to the member relay instead. A page sends the same value as a subprotocol.
 
 use std::future::ready;
 use std::net::SocketAddr;
@@ -21,10 +21,10 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _};
 use meetpoint_io::ByteStream;
-use meetpoint_proto::wire::{MAX_FRAME_BYTES, RELAY_SUBPROTOCOL, SEED_RELAY_HEADER};
+use meetpoint_proto::wire::{MAX_FRAME_BYTES, RELAY_SUBPROTOCOL, SEED_RELAY_HEADER, parse_relay_login};
 use meetpoint_relay::{RelayHandle, StreamKind};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
-use tokio::time::timeout;
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::polling_sessions::PollingSessions;
 use crate::http::App;
@@ -34,11 +34,14 @@ use crate::util::clock::UnixMs;
 use crate::util::header_list;
 
 /// The bytes that wait in each direction: one TLS record.
-const BUFFER_BYTES: usize = 16 * 1024;
+pub(super) const BUFFER_BYTES: usize = 16 * 1024;
 /// How long a client may leave a message unread.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The silence after which a client is gone. Nodes send pings, or empty requests.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The interval of the empty messages that a page responds to. A page cannot send pings, and its
+/// timers are throttled while its tab is hidden.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(20);
 /// How long sending the WebSocket close frame may take.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -65,11 +68,16 @@ impl Destination {
 
     /// Connects to the relay that a request selects.
     pub(crate) async fn of(app: &App, headers: &HeaderMap, source: SocketAddr) -> Result<Self, Problem> {
-        let Some(login) = headers.get(SEED_RELAY_HEADER) else {
+        let header =
+            headers.get(SEED_RELAY_HEADER).map(|login| login.to_str().unwrap_or_default().to_owned());
+        let Some(login) = header.or_else(|| page_login(headers)) else {
             return Self::local(&app.stun.machines, source).await;
         };
+        if let Some(relay) = app.links.linker.sites.member_relay.authorize(&login) {
+            return Self::local(&relay, source).await;
+        }
 
-        let tunnel = app.links.linker.open_tunnel(UnixMs::now(), login.to_str().unwrap_or_default());
+        let tunnel = app.links.linker.open_tunnel(UnixMs::now(), &login);
         Box::pin(tunnel).await.map(Self::Seed).map_err(|error| {
             let code = match error {
                 TunnelError::Unauthorized => ProblemCode::UnknownSeed,
@@ -85,8 +93,13 @@ pub(crate) fn is_requested(headers: &HeaderMap) -> bool {
     header_list::elements(headers, "sec-websocket-protocol").any(|protocol| protocol == RELAY_SUBPROTOCOL)
 }
 
+fn page_login(headers: &HeaderMap) -> Option<String> {
+    header_list::elements(headers, "sec-websocket-protocol").find_map(parse_relay_login)
+}
+
 /// Opens the WebSocket, and connects it to the relay.
-pub(crate) fn open(upgrade: WebSocketUpgrade, relay: Destination) -> Response {
+pub(crate) fn open(upgrade: WebSocketUpgrade, relay: Destination, headers: &HeaderMap) -> Response {
+    let is_page = page_login(headers).is_some();
     let upgrade = upgrade
         .protocols([RELAY_SUBPROTOCOL])
         .read_buffer_size(BUFFER_BYTES)
@@ -103,7 +116,7 @@ pub(crate) fn open(upgrade: WebSocketUpgrade, relay: Destination) -> Response {
                 _ => Bytes::new(),
             });
 
-        let Some(reason) = serve(relay, from_client, to_client).await else { return };
+        let Some(reason) = serve(relay, from_client, to_client, is_page).await else { return };
         let frame = CloseFrame { code: close_code::NORMAL, reason: reason.into() };
         let _ = timeout(CLOSE_TIMEOUT, sink.send(Message::Close(Some(frame)))).await;
     })
@@ -121,7 +134,7 @@ pub(crate) async fn open_polled(
     let relay = Destination::of(&app, &headers, source).await?;
 
     sessions.open(&app, |from_client, to_client| {
-        let served = serve(relay, from_client, to_client);
+        let served = serve(relay, from_client, to_client, false);
         app.lifecycle.shutdown.clone().run_until_cancelled_owned(served)
     })
 }
@@ -132,10 +145,11 @@ async fn serve(
     relay: Destination,
     from_client: impl Stream<Item = Bytes> + Unpin,
     to_client: impl Sink<Bytes> + Unpin,
+    is_page: bool,
 ) -> Option<&'static str> {
     match relay {
-        Destination::Local(stream) => copy(stream, from_client, to_client).await,
-        Destination::Seed(mut tunnel) => copy(&mut tunnel.stream, from_client, to_client).await,
+        Destination::Local(stream) => copy(stream, from_client, to_client, is_page).await,
+        Destination::Seed(mut tunnel) => copy(&mut tunnel.stream, from_client, to_client, is_page).await,
     }
 }
 
@@ -143,6 +157,7 @@ async fn copy(
     relay: impl ByteStream,
     mut from_client: impl Stream<Item = Bytes> + Unpin,
     mut to_client: impl Sink<Bytes> + Unpin,
+    is_page: bool,
 ) -> Option<&'static str> {
     const RELAY_CLOSED: &str = "the relay closed the connection";
 
@@ -158,10 +173,15 @@ async fn copy(
         }
     };
     let downstream = async {
+        let mut heartbeats = interval(HEARTBEAT_INTERVAL);
+        heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let mut bytes = Vec::with_capacity(BUFFER_BYTES);
-            if let Ok(0) | Err(_) = from_relay.read_buf(&mut bytes).await {
-                return Some(RELAY_CLOSED);
+            tokio::select! {
+                read = from_relay.read_buf(&mut bytes) => if let Ok(0) | Err(_) = read {
+                    return Some(RELAY_CLOSED);
+                },
+                _ = heartbeats.tick(), if is_page => {}
             }
             timeout(WRITE_TIMEOUT, to_client.send(bytes.into())).await.ok()?.ok()?;
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use meetpoint_relay::{RelayHandle, StunChannels};
 use parking_lot::Mutex;
 
+use super::ServerTasks;
 use crate::broker::StunServers;
 use crate::config::ServeConfig;
 use crate::http::control::seed_links::{Links, accept_client};
@@ -12,6 +13,7 @@ use crate::http::state::raft_group::RaftGroup;
 use crate::http::state::{Access, Keys};
 use crate::relay::ListenAddrs;
 use crate::relay::fleet::Responder;
+use crate::relay::members::MemberRelayContext;
 use crate::relay::seed_link::homes::Homes;
 use crate::seeds::linker::Linker;
 use crate::seeds::sites::Sites;
@@ -44,6 +46,7 @@ pub(super) fn connect(
     listen_addrs: &ListenAddrs,
     relay: &RelayHandle,
     channels: StunChannels,
+    tasks: &ServerTasks,
 ) -> (Links, StunServers) {
     let homes = Homes {
         key: keys.seed_identity.key.clone(),
@@ -54,6 +57,19 @@ pub(super) fn connect(
         responder: Responder::new(config, &keys.identity, relay, listen_addrs, &keys.seed_identity.addresses),
         table: Arc::default(),
     };
-    let stun = StunServers { channels, sites: Arc::clone(&linker.sites), homes: Arc::clone(&homes.table) };
+    let member_relay = Some(MemberRelayContext {
+        limits: config.stun_limits,
+        identity: Arc::clone(&keys.identity),
+        http: keys.seed_identity.http,
+        tasks: tasks.work.clone(),
+        shutdown: tasks.soft.clone(),
+    });
+
+    let stun = StunServers {
+        channels,
+        sites: Arc::clone(&linker.sites),
+        homes: Arc::clone(&homes.table),
+        member_relay,
+    };
     (Links { linker: Arc::new(linker), homes }, stun)
 }

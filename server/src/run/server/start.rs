@@ -164,6 +164,7 @@ pub(super) fn service_context(
         broker: broker.clone(),
         stun: sockets.listen_addrs.stun_servers(sockets.external()),
         open_join: config.open_join,
+        configured_origins: config.allowed_origins.clone(),
         foreign_kind: config.foreign_network_type,
         relay_users: relay_keys::no_users(config),
         credential_grace: config.stun_limits.relay.credential_grace,

@@ -55,7 +55,13 @@ fn stream_listener_ids_follow_the_datagram_listeners() {
         |config| config.streams = vec![config.streams[0]; MAX_STREAM_LISTENERS + 1],
         Some(ConfigError::StreamCount),
     );
-    check(|config| config.listeners.clear(), Some(ConfigError::ListenerCount));
+    check(
+        |config| {
+            config.listeners.clear();
+            config.streams.clear();
+        },
+        Some(ConfigError::ListenerCount),
+    );
 }
 
 /// RFC 8656, section 18.8: the transport towards peers is UDP, whatever transport the client uses.

@@ -293,3 +293,16 @@ fn the_relays_users_are_limited() {
     admin.run("relay usage --period 2026-11", 0, "DAY USER");
     admin.run("relay revoke default/ann", 0, "revoked");
 }
+
+#[test]
+fn origins_are_added_listed_and_removed() {
+    let admin = Operator::new();
+    admin.run("origins", 0, "no origins are allowed");
+    admin.run("origins add https://example.org/app", 2, "use https://example.org");
+
+    admin.run("origins add https://Example.org:443/", 0, "https://example.org registry");
+    admin.run("origins add http://localhost:*", 0, "http://localhost:* registry https://example.org");
+    admin.run("origins remove https://example.org", 0, "localhost");
+    admin.run("origins remove https://example.org", 1, "not in the list");
+    admin.run("origins list --json", 0, "allowed_origins");
+}

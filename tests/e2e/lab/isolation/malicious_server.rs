@@ -197,6 +197,7 @@ impl Session<'_> {
             peer_rtt_ms: None,
             probe: false,
             permit: None,
+            page: None,
             traceparent: None,
         };
         self.send(&ServerMessage::Introduction(Box::new(introduction)));

@@ -71,6 +71,7 @@ pub(crate) fn config(effective: EffectiveNetwork) -> ClusterConfig {
         home: None,
         open_join: false,
         admit_relayed: false,
+        origins: Vec::new(),
         stun: vec![StunServer {
             primary: addr("20.0.0.1:3478"),
             alternate: Some(ALTERNATE.parse().unwrap()),
@@ -101,6 +102,7 @@ pub(crate) fn hello(n: u8, local: &str) -> Hello {
         instance: Some(InstanceId::from_bytes([n; 16])),
         renamable: false,
         pass: None,
+        page: false,
         digest: FrameDigest::default(),
     }
 }
@@ -225,6 +227,16 @@ impl Rig {
         token: &JoinToken,
     ) -> ConnId {
         let conn = self.open(source);
+        self.handshake_on(conn, hello, signer, token)
+    }
+
+    pub(crate) fn handshake_on(
+        &mut self,
+        conn: ConnId,
+        hello: &Hello,
+        signer: &SigningKey,
+        token: &JoinToken,
+    ) -> ConnId {
         self.say(conn, ClientMessage::Hello(Box::new(hello.clone())));
         let Some(challenge) = self.challenge(conn) else { return conn };
         let transcript = Transcript::new(hello, &challenge);

@@ -320,6 +320,7 @@ impl Rig {
             probe: false,
             traceparent: None,
             permit: None,
+            page: None,
         }
     }
 

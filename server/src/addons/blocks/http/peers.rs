@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use axum::Json;
 use axum::extract::{ConnectInfo, State};
-use axum::http::StatusCode;
+use axum::http::header::ORIGIN;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::directory::{Announcement, NodeMetrics};
@@ -147,6 +148,7 @@ pub(super) async fn announce(
     State(app): State<App>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Path(ClusterPath { cluster }): Path<ClusterPath>,
+    headers: HeaderMap,
     Body(body): Body<NodeMessage>,
 ) -> Result<Json<AnnouncedView>, Response> {
     let mut sent = body.verify(admin, &cluster, &[("type", "node:announce")])?;
@@ -155,11 +157,25 @@ pub(super) async fn announce(
         .map_err(|error| Problem::new(ProblemCode::Invalid, format!("data: {error}")).into_response())?;
     if said.join.is_some() && sent.operator.is_none() {
         app.access.unauthenticated.pass(Instant::now(), source.ip())?;
+        check_origin(&app, &cluster, &headers).map_err(IntoResponse::into_response)?;
     }
     let (origin, work) = (sent.origin(source), app.clone());
     let change = async move { work.blocks().announce(&cluster, origin, UnixMs::now(), said).await };
     let until = app.finish(change).await.map_err(IntoResponse::into_response)?;
     Ok(Json(AnnouncedView { until: until.0 }))
+}
+
+/// Applies the cluster's allowed origins to a join. This endpoint does not support CORS, but a
+/// website could still reach it using DNS rebinding.
+fn check_origin(app: &App, cluster: &str, headers: &HeaderMap) -> Result<(), Problem> {
+    let Some(origin) = headers.get(ORIGIN) else { return Ok(()) };
+    let origin = origin.to_str().unwrap_or("null");
+    if app.service.cluster(cluster)?.origins().any(|allowed| allowed.matches(origin)) {
+        return Ok(());
+    }
+
+    let detail = format!("the origin {origin} is not allowed; add it with `meetpoint origins add`");
+    Err(Problem::new(ProblemCode::AccessDenied, detail))
 }
 
 /// Mark an announced node as offline

@@ -215,6 +215,7 @@ impl PairView {
             class: known.present[at].as_ref().and_then(|presence| presence.class).map(|(class, _)| class),
             behavior: known.present[at].as_ref().and_then(|presence| presence.behavior),
             polls: known.present[at].as_ref().is_some_and(|presence| presence.polls),
+            page: known.present[at].as_ref().is_some_and(|presence| presence.is_page),
         };
         let evidence = Evidence { parties: [party(0), party(1)], attempts: &attempts, path: None };
         let mut text = explain::sentence(&evidence);

@@ -30,7 +30,9 @@ use tower::ServiceExt as _;
 
 use super::HeldConnections;
 use crate::http::control::turn_socket;
-use crate::http::control::{EarlyRequest, Route, Socket, Upgrade, refuse, run_connection, secret_proof};
+use crate::http::control::{
+    InlineRelay, Preamble, Route, Socket, Upgrade, refuse, run_connection, secret_proof,
+};
 use crate::http::listener::arrival::{ByteStream, Security};
 use crate::http::listener::serve::MAX_HEAD_BYTES;
 use crate::http::middleware::problem::{self, Problem, ProblemCode};
@@ -128,16 +130,17 @@ async fn close_after_refusal(mut response: Response) -> Response {
 }
 
 async fn upgrade(
-    State(Holder { held, tasks, relay, drain }): State<Holder>,
+    State(holder): State<Holder>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Extension(Transport { binding, is_exposed }): Extension<Transport>,
     hop: Option<Extension<Hop>>,
     headers: HeaderMap,
     upgrade: Upgrade,
 ) -> Result<Response, Response> {
+    let Holder { held, tasks, relay, .. } = &holder;
     if turn_socket::is_requested(&headers) {
-        let relay = turn_socket::Destination::local(&relay, source).await.map_err(Problem::into_response)?;
-        return Ok(turn_socket::open(upgrade.buffered, relay));
+        let relay = turn_socket::Destination::local(relay, source).await.map_err(Problem::into_response)?;
+        return Ok(turn_socket::open(upgrade.buffered, relay, &headers));
     }
     let source = addr::unmap(source);
     let verdict = async {
@@ -155,23 +158,23 @@ async fn upgrade(
         None => HeaderMap::new(),
     };
     let (response, pending) = upgrade.accept(proof);
-    let early = EarlyRequest::parse(&headers, binding);
+    let preamble = Preamble::parse(&headers, binding);
     tasks.spawn(
         "control connection",
-        Box::pin(hold(pending, held, drain, source, is_exposed, Route::new(None, hop), early)),
+        Box::pin(hold(pending, holder.clone(), source, is_exposed, Route::new(None, hop), preamble)),
     );
     Ok(response)
 }
 
 async fn hold(
     pending: OnUpgrade,
-    held: HeldConnections,
-    drain: Drain,
+    holder: Holder,
     source: SocketAddr,
     is_exposed: bool,
     route: Route,
-    early: Option<Box<EarlyRequest>>,
+    preamble: Box<Preamble>,
 ) {
+    let Holder { held, relay, drain, .. } = &holder;
     let Some(socket) = Socket::open(pending).await else { return };
     if let Err(refusal) = drain.check_join() {
         return Box::pin(refuse(&socket, refusal)).await;
@@ -180,7 +183,8 @@ async fn hold(
     let Ok(connection) = Box::pin(held.open(source, is_exposed)).await else { return };
     let id = connection.id;
 
-    let cause = run_connection(&socket, None, connection, &held, early).await;
+    let relay = InlineRelay { relay, source: source.ip() };
+    let cause = run_connection(&socket, None, connection, held, preamble, &relay).await;
     drop(socket);
 
     let cause = Box::pin(route.verify(cause)).await;

@@ -174,7 +174,7 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
             P::NoSeedInPublicCluster,
         ],
         "remove_cluster" => &[P::OwnCluster, P::ClusterInUse],
-        "change_cluster" => &[P::ForeignCluster],
+        "change_cluster" => &[P::OlderServers, P::ForeignCluster],
         "create_scoped_token" => &[
             P::KnownScopedToken,
             P::OlderServers,

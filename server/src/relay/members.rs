@@ -1,0 +1,111 @@
+//! The *member relay*, which connects web pages to other members of effectively PRIVATE clusters.
+//!
+//! This is a second instance of the TURN server, without any sockets. It can only forward between
+//! two nodes that the broker has introduced, so it needs neither configuration nor open ports. It
+//! has its own secret, so its credentials are useless at a relay that can reach the internet.
+//!
+//! The relay starts when it is first needed. With replicated servers, it runs on the leader.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use meetpoint_proto::PresenceId;
+use meetpoint_proto::wire::{MEMBER_RELAY_IP, MEMBER_RELAY_NAME, StunAccess};
+use meetpoint_relay::{
+    Addresses, Config, RelayHandle, RelayKeys, RelayServer, Sockets, StunChannels, TurnConfig,
+};
+use meetpoint_turn::{DEFAULT_PORTS, Limits, Secret, Secrets, Users, node_user};
+use parking_lot::Mutex;
+use subtle::ConstantTimeEq as _;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::error;
+
+use crate::net::identity::Identity;
+use crate::util::clock::UnixMs;
+use crate::util::random;
+
+/// The member relay of a server, which may not have started yet.
+#[derive(Default)]
+pub(crate) struct MemberRelay(Mutex<Option<Running>>);
+
+/// The parts of the server that the member relay needs in order to start.
+pub(crate) struct MemberRelayContext {
+    pub(crate) limits: Limits,
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) http: SocketAddr,
+    pub(crate) tasks: TaskTracker,
+    pub(crate) shutdown: CancellationToken,
+}
+
+#[derive(Clone)]
+struct Running {
+    secrets: Secrets,
+    handle: RelayHandle,
+}
+
+impl MemberRelay {
+    /// Starts the relay, and returns its channels to the broker.
+    pub(crate) fn start(
+        &self,
+        context: &MemberRelayContext,
+    ) -> Result<StunChannels, Box<dyn std::error::Error>> {
+        let secrets = Secrets::new(vec![Secret::new(&random::bytes::<32>()?)?])?;
+        let keys =
+            RelayKeys { secrets: secrets.clone(), users: Users::default(), restrictions: Arc::default() };
+        let config = Config {
+            turn: Some(TurnConfig {
+                ports: DEFAULT_PORTS,
+                shared_ports: None,
+                own_listeners: Vec::new(),
+                allow: Vec::new(),
+                deny: Vec::new(),
+                in_kernel: false,
+            }),
+            http: context.http,
+            limits: context.limits,
+            tls: context.identity.server_config(&[])?,
+            trusted_proxies: Vec::new(),
+            keys: watch::channel(keys).1,
+            addresses: watch::channel(Addresses { external: None, relay: vec![MEMBER_RELAY_IP] }).1,
+            seed: random::bytes()?,
+        };
+
+        let (server, channels) = RelayServer::new(Sockets::default(), config)?;
+        *self.0.lock() = Some(Running { secrets, handle: server.handle() });
+
+        let run = server.run(context.tasks.clone(), context.shutdown.clone(), context.shutdown.clone());
+        context.tasks.spawn(async move {
+            if let Err(error) = run.await {
+                error!(%error, "member relay failed; it will restart when a node needs it");
+            }
+        });
+        Ok(channels)
+    }
+
+    /// Issues a credential for a session. Returns `None` if the relay has not started.
+    pub(crate) fn issue(&self, now: UnixMs, presence: &PresenceId, until_unix_s: u64) -> Option<StunAccess> {
+        let Running { secrets, .. } = self.0.lock().clone()?;
+        let (username, password) = secrets.mint(&node_user(presence), until_unix_s);
+        let stream_nonce = Some(secrets.stream_nonce(&username, now.unsigned() / 1000));
+
+        Some(StunAccess {
+            username,
+            password,
+            stream_nonce,
+            relay: vec![MEMBER_RELAY_IP],
+            ..StunAccess::default()
+        })
+    }
+
+    /// Returns the relay if `login` selects it and contains one of its credentials. The relay
+    /// itself checks whether that credential has expired.
+    pub(crate) fn authorize(&self, login: &str) -> Option<RelayHandle> {
+        let credential = login.strip_prefix(MEMBER_RELAY_NAME)?.strip_prefix(' ')?;
+        let (username, password) = credential.split_once(' ')?;
+        let Running { secrets, handle } = self.0.lock().clone()?;
+
+        bool::from(secrets.password(username).as_bytes().ct_eq(password.as_bytes())).then_some(handle)
+    }
+}
