@@ -279,6 +279,7 @@ enum Timer {
     ChannelCheck,
     ChannelDeadline,
     ChannelBackoff,
+    Standby,
 }
 
 /// The state machine for the path to one peer.
@@ -430,6 +431,7 @@ impl PathAgent {
                 Timer::MissingRelay => self.seek_relays(now),
                 Timer::FailedRelays => self.retry_relays(),
                 Timer::Detours => self.measure_detours(now, cx),
+                Timer::Standby => self.restore_standby(now),
                 Timer::ChannelDeadline => self.fail_channel(now, cx),
                 // `review_channel` takes the step that each of these timers has delayed.
                 Timer::Signal | Timer::ChannelCheck | Timer::ChannelBackoff => {}

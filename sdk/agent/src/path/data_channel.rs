@@ -35,6 +35,8 @@ const RETRY_BACKOFF: BackoffConfig =
 const STABLE_TIME: Duration = Duration::from_secs(30);
 /// The delay between offers to a peer that has never responded, and probably lacks the feature.
 const UNSUPPORTED_RETRY_DELAY: Duration = Duration::from_secs(600);
+/// The delay before a lost standby pair is restored. A node that is leaving is gone by then.
+const STANDBY_DELAY: Duration = Duration::from_secs(1);
 /// The minimum interval between the introductions that restore a lost standby pair.
 const STANDBY_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -85,7 +87,6 @@ pub(super) struct Channels {
     pub(super) offers: OfferFilter,
     pub(super) has_peer_signaled: bool,
     backoff: Backoff,
-    next_standby_request: Instant,
 }
 
 /// One data channel, from its creation until it closes.
@@ -120,7 +121,6 @@ impl PathAgent {
                 offers: OfferFilter::default(),
                 has_peer_signaled: false,
                 backoff: Backoff::new(RETRY_BACKOFF),
-                next_standby_request: now,
             }));
         }
 
@@ -222,7 +222,7 @@ impl PathAgent {
         let current = self.channels.as_mut().and_then(|channels| channels.current.take());
         let Some(Attempt { id, .. }) = current else { return };
 
-        for timer in [Timer::Signal, Timer::ChannelCheck, Timer::ChannelDeadline] {
+        for timer in [Timer::Signal, Timer::ChannelCheck, Timer::ChannelDeadline, Timer::Standby] {
             self.timers.set(timer, None);
         }
         self.retain(cx, |pair| pair.base != Base::DataChannel(id));
@@ -246,6 +246,13 @@ impl PathAgent {
 
         self.timers.set(Timer::ChannelDeadline, Some(now + OPEN_TIMEOUT));
         self.push(Output::DataChannel { id, command: DataChannelCommand::Open(setup) });
+    }
+
+    /// Requests an introduction, which finds a new relayed pair.
+    pub(super) fn restore_standby(&mut self, now: Instant) {
+        self.timers.set(Timer::Standby, Some(now + STANDBY_RETRY_INTERVAL));
+        self.push(Output::Allocate);
+        self.push(Output::Introduce(Reason::Roam));
     }
 
     pub(super) fn attempt(&mut self) -> Option<&mut Attempt> {
@@ -289,8 +296,7 @@ impl PathAgent {
         }
     }
 
-    /// Requests an introduction for a verified channel if the standby pair is missing, or if no
-    /// ticket was left to report the direct path to the server.
+    /// Ensures that the server learns of a verified channel, and that it has a standby pair.
     fn maintain_channel(&mut self, now: Instant) {
         self.timers.set(Timer::ChannelDeadline, None);
         let Some(channels) = &mut self.channels else { return };
@@ -298,13 +304,15 @@ impl PathAgent {
 
         let is_unreported = attempt.verified_at.is_none() && channels.params.setup.is_offerer;
         attempt.verified_at.get_or_insert(now);
-
-        let has_standby = self.pairs.valid().any(|pair| self.pairs.kind_of(pair) == PathKind::Relayed);
-        let needs_standby = !has_standby && now >= channels.next_standby_request;
-        if self.tickets.is_empty() && (is_unreported || needs_standby) {
-            channels.next_standby_request = now + STANDBY_RETRY_INTERVAL;
-            self.push(Output::Allocate);
+        if is_unreported && self.tickets.is_empty() {
+            // A path can only be reported as the outcome of a ticket.
             self.push(Output::Introduce(Reason::Roam));
+        }
+
+        if self.pairs.valid().any(|pair| self.pairs.kind_of(pair) == PathKind::Relayed) {
+            self.timers.set(Timer::Standby, None);
+        } else if self.timers.get(&Timer::Standby).is_none() {
+            self.timers.set(Timer::Standby, Some(now + STANDBY_DELAY));
         }
     }
 

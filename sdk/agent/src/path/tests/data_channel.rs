@@ -199,6 +199,26 @@ fn an_open_channel_that_passes_no_check_is_never_used() {
 }
 
 #[test]
+fn a_lost_standby_pair_is_restored_after_a_delay() {
+    let mut world = World::with_page(true);
+    world.run_for(5 * SECOND);
+    let pairs: Vec<CandidatePair> = world.nodes[0].path.pairs.valid().collect();
+    for pair in pairs.into_iter().filter(|pair| !matches!(pair.base, Base::DataChannel(_))) {
+        world.tell(0, Input::Channel { pair, is_bound: false });
+    }
+    assert_eq!(world.nodes[0].introductions, 0);
+
+    world.run_for(2 * SECOND);
+    assert_eq!(world.nodes[0].introductions, 1);
+    world.introduce();
+    world.run_for(2 * SECOND);
+    assert_eq!(world.kinds(), DIRECT);
+
+    world.report(0, DataChannelEvent::Closed);
+    assert_eq!(world.kinds()[0], Some(PathKind::Relayed));
+}
+
+#[test]
 fn the_channel_closes_with_its_path() {
     for input in [Input::Release, Input::Revoked] {
         let mut world = World::with_page(true);
