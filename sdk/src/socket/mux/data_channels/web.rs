@@ -83,8 +83,10 @@ impl DataChannels {
             is_offerer: setup.is_offerer,
             local: None,
             remote_candidates: None,
+            steps: steps.clone(),
+            pair_changes: None,
         };
-        let listeners = negotiation.listen(&steps, &opened, &closed);
+        let listeners = negotiation.listen(&opened, &closed);
 
         let entry = Entry { rtc, steps, closed: closed.clone(), remote_addr: None };
         self.0.lock().insert(link.id, entry);
@@ -181,22 +183,19 @@ struct Negotiation {
     local: Option<Description>,
     /// The candidates that the browser knows, or `None` before it has the peer's description.
     remote_candidates: Option<Vec<IceCandidate>>,
+    steps: mpsc::Sender<Step>,
+    pair_changes: Option<Listener>,
 }
 
 impl Negotiation {
     /// Subscribes to the browser's events.
-    fn listen(
-        &self,
-        steps: &mpsc::Sender<Step>,
-        opened: &Arc<Notify>,
-        closed: &CancellationToken,
-    ) -> Vec<Listener> {
+    fn listen(&self, opened: &Arc<Notify>, closed: &CancellationToken) -> Vec<Listener> {
         let Rtc { connection, channel } = &self.rtc;
         let mux = Arc::clone(&self.mux);
         let link = self.link.clone();
         let opened = Arc::clone(opened);
-        let candidates = steps.clone();
-        let changes = steps.clone();
+        let candidates = self.steps.clone();
+        let changes = self.steps.clone();
 
         let mut listeners = vec![
             Listener::new(channel, "message", move |event| receive(&mux, &link, event.unchecked_ref())),
@@ -255,6 +254,13 @@ impl Negotiation {
             if !self.is_offerer {
                 self.describe().await?;
             }
+
+            let steps = self.steps.clone();
+            self.pair_changes = self.rtc.ice_transport().map(|transport| {
+                Listener::new(&transport, "selectedcandidatepairchange", move |_| {
+                    let _ = steps.try_send(Step::IceChanged);
+                })
+            });
         }
 
         let known = self.remote_candidates.get_or_insert_default();

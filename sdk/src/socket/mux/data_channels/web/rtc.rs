@@ -93,6 +93,12 @@ impl Rtc {
         Ok(())
     }
 
+    /// Returns the ICE transport, if the channel has been negotiated and the browser exposes it.
+    pub(super) fn ice_transport(&self) -> Option<EventTarget> {
+        let dtls = property(&property(&self.connection, "sctp"), "transport");
+        property(&dtls, "iceTransport").dyn_into().ok()
+    }
+
     /// Returns the remote address of the selected candidate pair, unless the browser hides it.
     pub(super) async fn remote_addr(&self) -> Option<SocketAddr> {
         let stats: Map = resolve(self.connection.stats().ok()?).await.ok()?.unchecked_into();
