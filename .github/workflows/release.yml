@@ -42,7 +42,10 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - if: startsWith(matrix.system, 'windows')
         run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends gcc-mingw-w64-x86-64
-      - run: tools/packages/build --system ${{ matrix.system }} --only programs libraries --out dist
+      - run: tools/packages/build --system ${{ matrix.system }} --only programs libraries napi --out dist
+      # The WebAssembly module is the same for all systems. This runner has Node.js and clang.
+      - if: matrix.system == 'linux-x86_64'
+        run: tools/packages/build --only wasm --out dist
       - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.system }}

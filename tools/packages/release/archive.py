@@ -31,9 +31,9 @@ def below(folder: str, tree: Tree) -> Tree:
     return {f"{folder}/{path}": entry for path, entry in tree.items()}
 
 
-def tar(tree: Tree, mtime: int, prefix: str = "") -> bytes:
-    """A tar archive with an entry for each folder, which dpkg needs. `prefix` stands before each name."""
-    folders = {str(parent): Entry(None, 0o755) for path in tree for parent in PurePosixPath(path).parents[:-1]}
+def tar(tree: Tree, mtime: int, prefix: str = "", with_folders: bool = True) -> bytes:
+    """A tar archive with `prefix` before each name. dpkg needs entries for folders, while npm packages have none."""
+    folders = {str(parent): Entry(None, 0o755) for path in tree for parent in PurePosixPath(path).parents[:-1] if with_folders}
     root = {"": Entry(None, 0o755)} if prefix else {}
     output = io.BytesIO()
     with tarfile.open(fileobj=output, mode="w", format=tarfile.GNU_FORMAT) as archive:

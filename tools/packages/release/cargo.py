@@ -35,9 +35,9 @@ def build_program(release: Release, system: System, destination: Path) -> None:
         raise Failure(f"{destination} is not static")
 
 
-def build_library(release: Release, system: System, destination: Path) -> None:
-    """Builds the native part of the Python package and writes it, stripped, to the destination."""
-    build(release, system, system.library_target or system.target, ["--package", "meetpoint-python"], destination)
+def build_library(release: Release, system: System, crate: str, directory: Path) -> None:
+    """Builds the native part of the Python or npm package and writes it, stripped, to the directory."""
+    build(release, system, system.library_target or system.target, ["--package", crate], directory / system.library(crate))
 
 
 def clippy(system: System) -> None:
@@ -59,12 +59,10 @@ def build(release: Release, system: System, target: str, selection: list[str], d
     env = toolchain(system, triple)
     command = ["cargo", "build" if system.os == "windows" else "zigbuild", "--locked", *selection, "--target", target]
     if not release.is_dev:
-        flags = [f"--remap-path-prefix={path}={name}" for path, name in build_paths().items()]
+        flags = remap_flags()
         flags += ["-Clink-arg=-Wl,--no-insert-timestamp"] if system.os == "windows" else []
         command += ["--profile", "dist", "--config", f"target.{triple}.rustflags={json.dumps(flags, ensure_ascii=False)}"]
-        env = {name: value for name, value in env.items() if not name.startswith(FOREIGN_SETTINGS)} | system.release_env
-        env["CFLAGS"] = " ".join(f"-ffile-prefix-map={path}={name}" for path, name in build_paths().items())
-        env["SOURCE_DATE_EPOCH"] = str(release.time)
+        env = reproducible_environment(release, env) | system.release_env
     run(*command, env=env)
 
     built = Path(workspace()["target_directory"]) / triple / ("debug" if release.is_dev else "dist") / destination.name
@@ -76,6 +74,19 @@ def build(release: Release, system: System, target: str, selection: list[str], d
         refuse_build_paths(built)
         shutil.copyfile(built, destination)
     destination.chmod(0o755)
+
+
+def remap_flags() -> list[str]:
+    """The flags that keep the paths of this machine out of rustc's output."""
+    return [f"--remap-path-prefix={path}={name}" for path, name in build_paths().items()]
+
+
+def reproducible_environment(release: Release, env: dict[str, str]) -> dict[str, str]:
+    """Replaces the caller's compiler settings with those of a release."""
+    env = {name: value for name, value in env.items() if not name.startswith(FOREIGN_SETTINGS)}
+    env["CFLAGS"] = " ".join(f"-ffile-prefix-map={path}={name}" for path, name in build_paths().items())
+    env["SOURCE_DATE_EPOCH"] = str(release.time)
+    return env
 
 
 def strip(built: Path, destination: Path) -> None:

@@ -2,11 +2,12 @@
 
   tools/packages/build --out DIR --sign KEY.pem                 everything that this machine can link
   tools/packages/build --out DIR --only programs --system S     compiles, and packs nothing
-  tools/packages/build --out DIR --from BUILT                   packs BUILT/bin and BUILT/lib, and compiles nothing
+  tools/packages/build --out DIR --from BUILT                   packs the output of earlier runs, and compiles nothing
   tools/packages/build --clippy --system S                      lints for a system; warnings are errors
 
-DIR/bin/SYSTEM has the programs, DIR/lib/SYSTEM the native parts of the Python package, DIR/programs the folder that a server
-hands out, and DIR/release the files to publish. The last two are replaced. Exit code 3: a tool is missing.
+DIR/bin/SYSTEM has the programs, DIR/lib/SYSTEM the native parts of the Python and npm packages (steps `libraries` and `napi`),
+DIR/npm the rest of the npm package (step `wasm`), DIR/programs the folder that a server hands out, and DIR/release the files to
+publish. The last two are replaced. Exit code 3: a tool is missing.
 """
 
 import argparse
@@ -14,14 +15,17 @@ import os
 import sys
 from pathlib import Path
 
-from . import cargo, crates, debian, documents, downloads, executable, handout, homebrew, image, product, signing, wheels, winget
+from . import cargo, crates, debian, documents, downloads, executable, handout, homebrew, image, npm, product, signing, wheels, winget
 from .product import Release
 from .shell import Failure, empty_folder, left_out
 from .systems import SYSTEMS, System
 
-COMPILING = ("programs", "libraries")
+# The steps that build a shared library, and their crates.
+LIBRARIES = {"libraries": "meetpoint-python", "napi": "meetpoint-js"}
+PER_SYSTEM = ("programs", *LIBRARIES)
+COMPILING = (*PER_SYSTEM, "wasm")
 PACKING_PROGRAMS = ("archives", "handout", "debian", "image")
-PACKING = (*PACKING_PROGRAMS, "wheels", "crates")
+PACKING = (*PACKING_PROGRAMS, "wheels", "npm", "crates")
 
 
 def main() -> int:
@@ -65,6 +69,7 @@ def run_steps(arguments: argparse.Namespace) -> None:
     steps = set(arguments.only or COMPILING + PACKING)
     steps |= {"programs"} if steps.intersection(PACKING_PROGRAMS) else set()
     steps |= {"libraries"} if "wheels" in steps else set()
+    steps |= {"napi", "wasm"} if "npm" in steps else set()
     release = product.current(is_dev=arguments.profile == "dev")
     if not release.is_dev:
         product.require_clean_checkout()
@@ -74,7 +79,9 @@ def run_steps(arguments: argparse.Namespace) -> None:
     os.environ.update({signing.VARIABLE: key} if key else {})
 
     built = arguments.built or arguments.out
-    if not steps.intersection(COMPILING):
+    if "wasm" in steps and not arguments.built:
+        npm.build_portable(release, built / "npm")
+    if not steps.intersection(PER_SYSTEM):
         systems = []
     elif arguments.built:
         systems = existing(systems, built, is_required=bool(arguments.system))
@@ -104,8 +111,8 @@ def compile_all(release: Release, systems: list[System], steps: set[str], out: P
             continue
         if "programs" in steps:
             cargo.build_program(release, system, out / "bin" / system.name / system.program)
-        if "libraries" in steps:
-            cargo.build_library(release, system, out / "lib" / system.name / system.library)
+        for step in sorted(steps.intersection(LIBRARIES)):
+            cargo.build_library(release, system, LIBRARIES[step], out / "lib" / system.name)
         linked.append(system)
     return linked
 
@@ -122,11 +129,13 @@ def pack(release: Release, systems: list[System], steps: set[str], built: Path, 
     if programs:
         pack_programs(release, programs, steps, private_key, published)
     for system in systems if "wheels" in steps else []:
-        library = built / "lib" / system.name / system.library
+        library = built / "lib" / system.name / system.library("meetpoint-python")
         if library.exists():
             wheels.write(system, library, published)
         else:
             left_out(f"the wheel for {system.name}", f"{library} is missing")
+    if "npm" in steps:
+        npm.write(release, systems, built, published)
     if "crates" in steps:
         crates.write(release, published)
     sums = downloads.write_sums(published)

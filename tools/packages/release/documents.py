@@ -12,18 +12,19 @@ from .shell import ROOT, left_out, run
 from .systems import System
 
 COMPLETIONS = {"bash": "meetpoint.bash", "zsh": "_meetpoint", "fish": "meetpoint.fish", "powershell": "meetpoint.ps1"}
+PROGRAM_CRATE = "meetpoint-cli"
 LICENSE_FILES = ("LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE", "UNLICENSE")
 
 
-def licenses() -> Tree:
-    """Our licences, and those of the crates in the program."""
+def licenses(crate: str = PROGRAM_CRATE) -> Tree:
+    """Our licences, and those of the dependencies of a crate."""
     own = {name: Entry((ROOT / name).read_bytes()) for name in ("LICENSE-APACHE", "LICENSE-MIT")}
-    return own | {"LICENSE-THIRD-PARTY": Entry(third_party().encode())}
+    return own | {"LICENSE-THIRD-PARTY": Entry(third_party(crate).encode())}
 
 
-def third_party() -> str:
-    """The crates that the program links on any system, and each distinct licence text that they bring."""
-    tree = ["cargo", "tree", "--quiet", "--locked", "--package", "meetpoint-cli", "--all-features", "--target", "all"]
+def third_party(crate: str) -> str:
+    """The crates that this crate links on any system, and each distinct licence text that they bring."""
+    tree = ["cargo", "tree", "--quiet", "--locked", "--package", crate, "--all-features", "--target", "all"]
     lines = run(*tree, "--edges", "normal,no-proc-macro", "--prefix", "none").decode().splitlines()
     linked = {" ".join(line.split()[:2]) for line in lines}
     packages = json.loads(run("cargo", "metadata", "--quiet", "--locked", "--all-features", "--format-version", "1"))["packages"]
@@ -36,8 +37,9 @@ def third_party() -> str:
             for file in sorted(Path(package["manifest_path"]).parent.iterdir()):
                 if file.is_file() and file.name.upper().startswith(LICENSE_FILES):
                     users[file.read_text("utf-8", "replace").strip()].append(name)
-    for file in sorted((ROOT / "server/dashboard/vendor").glob("*.LICENSE")):
-        users[file.read_text("utf-8").strip()].append(file.stem)
+    if crate == PROGRAM_CRATE:
+        for file in sorted((ROOT / "server/dashboard/vendor").glob("*.LICENSE")):
+            users[file.read_text("utf-8").strip()].append(file.stem)
     texts = [f"\n==== {', '.join(names)}\n\n{text}\n" for text, names in users.items()]
     return "".join(["Meetpoint contains these crates.\n\n", *listing, *texts])
 

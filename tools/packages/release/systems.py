@@ -31,10 +31,10 @@ class System:
         """The file name of the program."""
         return "meetpoint.exe" if self.os == "windows" else "meetpoint"
 
-    @property
-    def library(self) -> str:
-        """The file name of the native part of the Python package."""
-        return {"linux": "libmeetpoint_python.so", "macos": "libmeetpoint_python.dylib", "windows": "meetpoint_python.dll"}[self.os]
+    def library(self, crate: str) -> str:
+        """The file name of a crate's shared library."""
+        name = crate.replace("-", "_")
+        return {"linux": f"lib{name}.so", "macos": f"lib{name}.dylib", "windows": f"{name}.dll"}[self.os]
 
 
 SYSTEMS = {name: System(name, **fields) for name, fields in tomllib.loads((PACKAGES / "systems.toml").read_text()).items()}
