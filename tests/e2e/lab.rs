@@ -5,7 +5,7 @@
 pub(crate) mod acme;
 mod addresses;
 mod admission;
-mod applications;
+pub(crate) mod applications;
 mod cluster;
 mod direct;
 mod discover;

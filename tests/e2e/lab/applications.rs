@@ -32,7 +32,7 @@ const DEVICES: [(&str, &str, &[usize]); 5] = [
 ];
 
 /// Writes the files that a guide asks the reader to save.
-pub(super) fn write_files(guide: &str, folder: &Path) {
+pub(crate) fn write_files(guide: &str, folder: &Path) {
     for block in guide.split("<!-- file: ").skip(1) {
         let (name, _) = block.split_once(' ').expect("a name");
         let lines: Vec<&str> = block.lines().skip(2).take_while(|line| *line != "```").collect();

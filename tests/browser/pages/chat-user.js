@@ -1,0 +1,41 @@
+// Operates the page of sdk/js/example. tests/e2e/pages/example.rs evaluates this script in it.
+
+const CONTENT = Uint8Array.from({ length: 300_000 }, (_, index) => index % 251);
+
+/** Returns the peers or the messages that are labeled with a name. */
+function labeled(selector, name) {
+  return [...document.querySelectorAll(selector)].filter((row) => row.querySelector('.name')?.textContent === name);
+}
+
+Object.assign(globalThis, {
+  say(text) {
+    document.getElementById('text').value = text;
+    document.getElementById('send').click();
+  },
+
+  attachFile(name) {
+    const transfer = new DataTransfer();
+    transfer.items.add(new File([CONTENT], name));
+
+    const picker = document.getElementById('file');
+    picker.files = transfer.files;
+    picker.dispatchEvent(new Event('change'));
+  },
+
+  showsDirectPath(name) {
+    const showsRtt = (row) => /^\d+\.\d ms$/.test(row.querySelector('.rtt').textContent);
+    return labeled('.peer', name).some((row) => row.querySelector('.badge').textContent === 'direct' && showsRtt(row));
+  },
+
+  showsMessage(name, text) {
+    return labeled('.message', name).some((row) => row.querySelector('.bubble').textContent.startsWith(text));
+  },
+
+  async offersFile(name, fileName) {
+    const link = labeled('.message', name).map((row) => row.querySelector('a')).find(Boolean);
+    if (link?.download !== fileName) return false;
+
+    const bytes = new Uint8Array(await (await fetch(link.href)).arrayBuffer());
+    return bytes.length === CONTENT.length && bytes.every((byte, index) => byte === CONTENT[index]);
+  },
+});
