@@ -7,4 +7,5 @@ mod clients;
 mod combinations;
 mod common;
 mod lab;
+mod pages;
 mod systems;

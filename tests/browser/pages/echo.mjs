@@ -30,12 +30,13 @@ RTCPeerConnection.prototype.createDataChannel = new Proxy(RTCPeerConnection.prot
   },
 });
 
-const { instantiateStreaming } = WebAssembly;
-WebAssembly.instantiateStreaming = async (source, imports) => {
-  const result = await instantiateStreaming(source, imports);
-  memories.push(/** @type {WebAssembly.Memory} */ (result.instance.exports.memory));
-  return result;
-};
+WebAssembly.instantiate = new Proxy(WebAssembly.instantiate, {
+  async apply(instantiate, namespace, args) {
+    const result = await Reflect.apply(instantiate, namespace, args);
+    memories.push((result.instance ?? result).exports.memory);
+    return result;
+  },
+});
 
 /**
  * @param {string} name
@@ -72,6 +73,21 @@ export async function visit(peer, options) {
   } finally {
     await nodes[name].leave();
   }
+}
+
+/**
+ * Runs `worker.mjs`, and returns its result.
+ *
+ * @param {Parameters<typeof join>[0]} options
+ */
+export function visitFromWorker(options) {
+  const worker = new Worker(new URL('worker.mjs', import.meta.url), { type: 'module' });
+  worker.postMessage({ url: import.meta.resolve('meetpoint'), options });
+
+  return new Promise((resolve, reject) => {
+    worker.onmessage = ({ data }) => resolve(data);
+    worker.onerror = reject;
+  });
 }
 
 /** Closes the open data channels, and returns their number. */
