@@ -1,9 +1,9 @@
-//! Checks the guarantees G1 to G6 in combinations of a deployment, a node network and events.
+//! Checks the guarantees G1 to G6 in combinations of a node kind, a deployment, a network and events.
 //!
 //! Each case builds a NAT lab with real processes ([`world`]). It keeps an idle node, an idle
 //! connection and a busy connection in the node network, and plays its events one after the other
 //! ([`play`]). The factors are the tables in [`deployments`], [`networks`] and [`events`], and the
-//! checks are in [`guarantees`].
+//! checks are in [`guarantees`]. The nodes are native processes, or run in a browser ([`pages`]).
 //!
 //! | variable | meaning |
 //! |---|---|
@@ -20,6 +20,7 @@ mod events;
 mod guarantees;
 mod networks;
 mod pace;
+mod pages;
 mod play;
 pub(crate) mod program;
 pub(crate) mod record;
@@ -41,6 +42,17 @@ const SUBSET: [&str; 7] = [
     "replicated/nat64/reload-follower+drain-follower-5s",
     "shared-ports/symmetric/kill-follower-5s",
     "nginx/proxy/stop-nginx-2s",
+];
+
+/// The same for pages.
+const PAGE_SUBSET: [&str; 7] = [
+    "firefox:public/nat/block-udp-node-20s",
+    "chromium:own-address/no-udp/kill-server-5s",
+    "chromium:one-seed/nat/kill-seed-5s",
+    "chromium:two-seeds/port-443/kill-seed-20s",
+    "chromium:replicated/nat64/kill-leader-5s",
+    "chromium:shared-ports/symmetric/kill-follower-5s",
+    "firefox:nginx/proxy/stop-nginx-2s",
 ];
 
 /// Random sequences that have found a bug. [`pairwise`] plays them too.
@@ -87,6 +99,12 @@ fn subset() {
 }
 
 #[test]
+#[ignore = "tests/run --only browsers"]
+fn page_subset() {
+    Runner::new("combinations::page_subset", SUBSET_ALLOWANCE, pace()).run(PAGE_SUBSET.map(parse).into());
+}
+
+#[test]
 #[ignore = "needs an idle machine: tests/run --only combinations"]
 fn pairwise() {
     let cases = match variable::<String>("MEETPOINT_CASE") {
@@ -106,13 +124,13 @@ fn random() {
 }
 
 #[test]
-fn the_subset_includes_each_deployment_and_each_network() {
-    let cases = SUBSET.map(parse);
-
-    for deployment in &deployments::DEPLOYMENTS {
-        assert!(cases.iter().any(|case| case.deployment.name == deployment.name), "{}", deployment.name);
-    }
-    for network in &networks::NETWORKS {
-        assert!(cases.iter().any(|case| case.network.name == network.name), "{}", network.name);
+fn the_subsets_include_each_deployment_and_each_network() {
+    for cases in [SUBSET.map(parse), PAGE_SUBSET.map(parse)] {
+        for deployment in &deployments::DEPLOYMENTS {
+            assert!(cases.iter().any(|case| case.deployment.name == deployment.name), "{}", deployment.name);
+        }
+        for network in &networks::NETWORKS {
+            assert!(cases.iter().any(|case| case.network.name == network.name), "{}", network.name);
+        }
     }
 }

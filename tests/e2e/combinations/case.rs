@@ -4,20 +4,29 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::fmt;
 
+use meetpoint_test_support::browser::Browser;
 use meetpoint_test_support::rng::SeededRng;
 
 use super::deployments::{DEPLOYMENTS, Deployment};
-use super::events::{EVENTS, Event};
+use super::events::{Action, EVENTS, Event};
 use super::networks::{NETWORKS, Network};
 
 const EVENTS_PER_SEQUENCE: usize = 3;
+
+const BROWSERS: [Browser; 2] = [Browser::Chromium, Browser::Firefox];
+
+/// About one in this many random sequences runs in a browser.
+const SEQUENCES_PER_PAGE: u64 = 8;
 
 /// The longest fault of a random sequence, in seconds.
 const MAX_RANDOM_SECONDS: u64 = 70;
 
 /// One run of the lab. Its name, `deployment/network/event+event`, describes it completely.
+/// The name of a case with a page starts with `chromium:` or `firefox:`.
 #[derive(Clone)]
 pub(crate) struct Case {
+    /// The browser in which the nodes under test run, or `None` if they are native.
+    pub(crate) browser: Option<Browser>,
     pub(crate) deployment: &'static Deployment,
     pub(crate) network: &'static Network,
     pub(crate) events: Vec<Event>,
@@ -28,6 +37,10 @@ pub(crate) struct Case {
 impl Case {
     /// Parses a name. Returns `None` unless all its events are possible in its deployment and network.
     pub(crate) fn parse(name: &str) -> Option<Self> {
+        let (browser, name) = match name.split_once(':') {
+            Some((prefix, rest)) => (Some(BROWSERS.into_iter().find(|known| known.name() == prefix)?), rest),
+            None => (None, name),
+        };
         let (deployment, rest) = name.split_once('/')?;
         let (network, events) = rest.split_once('/')?;
         let deployment = DEPLOYMENTS.iter().find(|known| known.name == deployment)?;
@@ -40,7 +53,11 @@ impl Case {
                 .find(|event| event.name(deployment) == name)
         };
         let events = events.split('+').map(parse_event).collect::<Option<_>>()?;
-        Some(Self { deployment, network, events, seed: None })
+        let native = Self { browser: None, deployment, network, events, seed: None };
+        match browser {
+            Some(browser) => native.in_browser(browser),
+            None => Some(native),
+        }
     }
 
     pub(crate) fn random(seed: u64) -> Self {
@@ -59,11 +76,30 @@ impl Case {
             event
         };
         let events = (0..EVENTS_PER_SEQUENCE).map(next_event).collect();
-        Self { deployment, network, events, seed: Some(seed) }
+        let native = Self { browser: None, deployment, network, events, seed: Some(seed) };
+
+        if rng.below(SEQUENCES_PER_PAGE) > 0 {
+            return native;
+        }
+        native.in_browser(rng.pick(&BROWSERS)).unwrap_or(native)
+    }
+
+    /// Returns the same case with a page, if it is possible.
+    fn in_browser(&self, browser: Browser) -> Option<Self> {
+        // Browsers only let a page use the interface of the default route.
+        let has_cable = self.events.iter().any(|event| event.action == Action::Cable);
+        (!has_cable).then(|| Self { browser: Some(browser), ..self.clone() })
     }
 
     /// The three pairs of factors that a case with one event covers.
     fn pairs(&self) -> [Pair; 3] {
+        if let Some(browser) = self.browser {
+            return [
+                Pair::BrowserDeployment(browser.name(), self.deployment.name),
+                Pair::BrowserNetwork(browser.name(), self.network.name),
+                Pair::PageEvent(self.events[0]),
+            ];
+        }
         [
             Pair::DeploymentNetwork(self.deployment.name, self.network.name),
             Pair::DeploymentEvent(self.deployment.name, self.events[0]),
@@ -74,6 +110,9 @@ impl Case {
 
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(browser) = self.browser {
+            write!(f, "{}:", browser.name())?;
+        }
         let events: Vec<String> = self.events.iter().map(|event| event.name(self.deployment)).collect();
         write!(f, "{}/{}/{}", self.deployment.name, self.network.name, events.join("+"))
     }
@@ -119,6 +158,9 @@ enum Pair {
     DeploymentNetwork(&'static str, &'static str),
     DeploymentEvent(&'static str, Event),
     NetworkEvent(&'static str, Event),
+    BrowserDeployment(&'static str, &'static str),
+    BrowserNetwork(&'static str, &'static str),
+    PageEvent(Event),
 }
 
 fn possible_events(deployment: &Deployment, network: &Network) -> impl Iterator<Item = Event> {
@@ -130,7 +172,9 @@ fn all_combinations() -> Vec<Case> {
     for deployment in &DEPLOYMENTS {
         for network in &NETWORKS {
             for event in possible_events(deployment, network) {
-                cases.push(Case { deployment, network, events: vec![event], seed: None });
+                let native = Case { browser: None, deployment, network, events: vec![event], seed: None };
+                cases.extend(BROWSERS.into_iter().filter_map(|browser| native.in_browser(browser)));
+                cases.push(native);
             }
         }
     }
@@ -149,11 +193,17 @@ fn the_covering_array_includes_each_possible_pair() {
         assert!(array.iter().any(|case| deployment(case) && network(case)), "{wanted}");
         assert!(array.iter().any(|case| deployment(case) && event(case)), "{wanted}");
         assert!(array.iter().any(|case| network(case) && event(case)), "{wanted}");
+
+        let browser = |case: &Case| case.browser == wanted.browser;
+        let kind = |case: &Case| case.browser.is_some() == wanted.browser.is_some();
+        assert!(array.iter().any(|case| browser(case) && deployment(case)), "{wanted}");
+        assert!(array.iter().any(|case| browser(case) && network(case)), "{wanted}");
+        assert!(array.iter().any(|case| kind(case) && event(case)), "{wanted}");
     }
     for event in EVENTS {
         assert!(array.iter().any(|case| case.events == [event]), "{event:?} is never possible");
     }
-    assert!(array.len() * 4 < combinations.len(), "{} of {}", array.len(), combinations.len());
+    assert!(array.len() * 10 < combinations.len(), "{} of {}", array.len(), combinations.len());
 }
 
 #[test]

@@ -24,6 +24,9 @@ pub(crate) const CONFIG_FILE: &str = "server.toml";
 
 pub(crate) const DATA_DIRECTORY: &str = "meetpoint-data";
 
+/// If the servers get this variable, the reverse proxy uses the same file. It also contains the key.
+pub(crate) const CERTIFICATE_VARIABLE: &str = "MEETPOINT_TLS_CERT";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
     Server,
@@ -176,7 +179,9 @@ fn server_behind_nginx(it: &mut Infrastructure) {
     );
     it.entry = format!("{}:443", host.addr());
 
-    let [_, identity] = it.office.certificate(&host.addr().to_string());
+    let [_, generated] = it.office.certificate(&host.addr().to_string());
+    let given = it.server_env.iter().find(|(name, _)| *name == CERTIFICATE_VARIABLE);
+    let identity = given.map_or(generated, |(_, file)| file.clone());
     let flags = format!(
         "--public {} --http 127.0.0.1:8080 --trusted-proxy 127.0.0.1/32 --tls-cert {identity} --tls-key {identity}",
         it.entry
@@ -248,11 +253,7 @@ pub(crate) struct Infrastructure<'a> {
 }
 
 impl<'a> Infrastructure<'a> {
-    pub(crate) fn start(deployment: &Deployment, port: u16, record: &'a Record) -> Self {
-        Self::start_in(Lab::new().expect("a lab"), deployment, port, Vec::new(), record)
-    }
-
-    /// Like [`Self::start`], in an existing lab and with environment variables for the servers.
+    /// Starts a deployment, with these environment variables for the servers.
     pub(crate) fn start_in(
         mut lab: Lab,
         deployment: &Deployment,
@@ -303,6 +304,14 @@ impl<'a> Infrastructure<'a> {
 
     pub(crate) fn with_role(&self, role: Role) -> impl Iterator<Item = &Component> {
         self.components.iter().filter(move |component| component.role == role)
+    }
+
+    /// All public addresses at which nodes can join, starting with [`Self::entry`].
+    pub(crate) fn entries(&self) -> Vec<&str> {
+        let others = self.components.iter().filter(|component| {
+            component.address != self.entry && !component.program.host.addr().is_private()
+        });
+        [self.entry.as_str()].into_iter().chain(others.map(|component| component.address.as_str())).collect()
     }
 
     /// The first server other than `failed`, or else the only server.

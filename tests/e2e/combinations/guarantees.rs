@@ -71,12 +71,12 @@ impl<'a> Bound<'a> {
         self.judge(what, outcome.ok_or_else(|| "timed out".to_owned()))
     }
 
-    /// Repeats `meetpoint pipe` until it gets its echo.
-    fn expect_echo(&self, what: &str, pipe: &Program) {
-        let mut outcome = echo_through(pipe);
+    /// Repeats a call until it gets its echo.
+    fn expect_echo(&self, what: &str, call: impl Fn() -> Result<Instant, String>) {
+        let mut outcome = call();
         while outcome.is_err() && Instant::now() < self.deadline() {
             thread::sleep(RETRY_DELAY);
-            outcome = echo_through(pipe);
+            outcome = call();
         }
         self.judge(what, outcome);
     }
@@ -88,10 +88,11 @@ pub(crate) mod g1 {
 
     pub(crate) fn connections_open(world: &World) -> bool {
         let bound = Bound::new(world, Instant::now(), EVENTUAL_BOUND);
-        let [.., laptop, tablet] = &world.nodes;
-        [(&world.busy, laptop), (&world.idle, tablet)].into_iter().all(|(connection, node)| {
-            let echo = connection.probe(bound.deadline()).ok_or_else(|| node.last_line());
-            bound.judge(&format!("G1: {} reaches its peer", node.name), echo)
+        [(&world.busy, "laptop"), (&world.idle, "tablet")].into_iter().all(|(connection, name)| {
+            let node = world.nodes.iter().find(|node| node.name == name);
+            let reason = || node.map_or_else(|| "no echo".to_owned(), Program::last_line);
+            let echo = connection.probe(bound.deadline()).ok_or_else(reason);
+            bound.judge(&format!("G1: {name} reaches its peer"), echo)
         })
     }
 
@@ -103,7 +104,7 @@ pub(crate) mod g1 {
 
     pub(crate) fn newcomer_connects(world: &World, recovered: Instant) {
         Bound::new(world, recovered, EVENTUAL_BOUND)
-            .expect_echo("G1: a new node reaches its peer", &world.newcomer("pipe desk:echo"));
+            .expect_echo("G1: a new node reaches its peer", || world.call_from_newcomer());
     }
 }
 
@@ -154,7 +155,7 @@ pub(crate) mod g3 {
     /// Calls the idle node once, right after a fault that the deployment can do without.
     pub(crate) fn caller_waits_for_idle_node(world: &World, fault: &Fault) {
         let server = world.infrastructure.server_except(fault.component);
-        let echo = echo_through(&world.caller(server, "pipe nas:echo"));
+        let echo = world.call_idle_node(server);
         let is_silent = matches!(fault.event.action, Action::PowerOff | Action::Cut);
         let limit = if is_silent { SILENT_FAILURE_BOUND } else { IDLE_NODE_BOUND };
         Bound::new(world, fault.began, limit).judge("G3: one call reaches the idle node", echo);
@@ -164,8 +165,8 @@ pub(crate) mod g3 {
         // The bound is for failures of the infrastructure. An idle node cannot notice a change of its
         // own network before its next keep-alive.
         let limit = if fault.component.is_some() { RETRY_BOUND } else { EVENTUAL_BOUND };
-        let pipe = world.caller(world.infrastructure.server_except(None), "pipe nas:echo");
-        Bound::new(world, recovered, limit).expect_echo("G3: the idle node is reachable again", &pipe);
+        let call = || world.call_idle_node(world.infrastructure.server_except(None));
+        Bound::new(world, recovered, limit).expect_echo("G3: the idle node is reachable again", call);
     }
 }
 
@@ -175,7 +176,10 @@ pub(crate) mod g4 {
 
     /// Expects a direct path if the networks allow one. Returns whether the connection is direct.
     pub(crate) fn takes_best_route(world: &World, since: Instant) -> bool {
+        // A browser does not translate the peer's IPv4 candidates for NAT64.
+        let lacks_ipv4 = world.case.browser.is_some() && world.access.nat64_prefix.is_some();
         world.case.network.allows_direct
+            && !lacks_ipv4
             && world.case.deployment.has_udp
             && moves_to(world, Route::Direct, since)
     }

@@ -5,7 +5,7 @@ use meetpoint_test_support::command::shell;
 use meetpoint_test_support::networks::{PROXY_PORT, Site};
 use parking_lot::Mutex;
 
-const NAT64_PREFIX: &str = "64:ff9b::";
+pub(crate) const NAT64_PREFIX: &str = "64:ff9b::";
 
 pub(crate) struct Network {
     pub(crate) name: &'static str,
@@ -29,13 +29,20 @@ impl Network {
 #[derive(Default)]
 pub(crate) struct Access {
     pub(crate) env: Vec<(&'static str, String)>,
-    /// The prefix that `curl` needs before an IPv4 address.
+    /// The prefix that `curl` and browsers need before an IPv4 address.
     pub(crate) nat64_prefix: Option<&'static str>,
     /// The proxy or the translator on the router.
     service: Option<Mutex<Process>>,
 }
 
 impl Access {
+    /// The URL at which `curl` or a browser reaches an IPv4 address and port.
+    pub(crate) fn url(&self, address: &str) -> String {
+        let (ip, port) = address.split_once(':').expect("an address and a port");
+        let host = self.nat64_prefix.map_or_else(|| ip.to_owned(), |prefix| format!("[{prefix}{ip}]"));
+        format!("https://{host}:{port}")
+    }
+
     pub(crate) fn kill_proxy(&self) {
         self.service.as_ref().expect("a proxy").lock().kill().expect("SIGKILL");
     }

@@ -36,6 +36,8 @@ impl Runner {
         if !self.can_run() {
             return;
         }
+        cases.retain(|case| case.browser.is_none_or(|browser| browser.is_available_for(&case.to_string())));
+
         // This may build the binary, which must not count against a case.
         meetpoint();
 

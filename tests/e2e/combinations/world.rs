@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use meetpoint_lab::{Host, Process};
-use meetpoint_test_support::binary::meetpoint;
+use meetpoint_lab::{Host, Lab, Process};
+use meetpoint_test_support::binary::{example, meetpoint};
 use meetpoint_test_support::command::{shell, succeeds};
 use meetpoint_test_support::networks::{Site, listening};
 use parking_lot::Mutex;
@@ -23,6 +23,7 @@ use super::case::Case;
 use super::connection::{BLOCK_BYTES, BLOCK_INTERVAL, Connection};
 use super::deployments::{Component, Infrastructure, SETUP_TIMEOUT};
 use super::networks::Access;
+use super::pages::{self, PageNodes};
 use super::program::{Program, wait_for};
 use super::record::Record;
 
@@ -55,7 +56,9 @@ pub(crate) struct World<'a> {
     pub(crate) allowance: Duration,
     pub(crate) busy: Connection,
     pub(crate) idle: Connection,
-    pub(crate) nodes: [Program; 4],
+    /// The native nodes.
+    pub(crate) nodes: Vec<Program>,
+    page: Option<PageNodes<'a>>,
     /// The node network.
     pub(crate) site: Site,
     pub(crate) access: Access,
@@ -66,8 +69,12 @@ pub(crate) struct World<'a> {
 
 impl<'a> World<'a> {
     pub(crate) fn start(case: &'a Case, record: &'a Record, allowance: Duration) -> Self {
-        let mut infrastructure = Infrastructure::start(case.deployment, case.network.port, record);
-        let site = Site::new(infrastructure.lab.get_mut());
+        let mut lab = Lab::new().expect("a lab");
+        let site = Site::new(&mut lab);
+        let server_env = if case.browser.is_some() { pages::server_env(&site) } else { Vec::new() };
+        let mut infrastructure =
+            Infrastructure::start_in(lab, case.deployment, case.network.port, server_env, record);
+
         let access = (case.network.build)(&site);
         let peer = infrastructure.office.host.clone();
         watch_routes(case, &site, &peer);
@@ -76,7 +83,6 @@ impl<'a> World<'a> {
             listening(host, ECHO_PORT, "socat", &[&listen, "EXEC:cat"])
         });
 
-        let offer = |name: &str| format!("up --name {name} --offer echo={ECHO_PORT}");
         let desk =
             node(&infrastructure, "desk", &peer, &infrastructure.components[0].address, &offer("desk"));
         desk.start();
@@ -87,18 +93,13 @@ impl<'a> World<'a> {
         check_with_curl(&infrastructure, &site, &access);
         record.note(format_args!("curl in the node network reaches {}", infrastructure.entry));
 
-        let start = |name: &str, args: &str| {
-            let program = node(&infrastructure, name, &site.host, &infrastructure.entry, args);
-            let program = program.env(access.env.clone());
-            program.start();
-            program
-        };
-        let nas = start("nas", &offer("nas"));
-        let laptop = start("laptop", &format!("forward --as laptop desk:echo {BUSY_PORT}"));
-        let tablet = start("tablet", &format!("forward --as tablet desk:echo {IDLE_PORT}"));
-        wait_for_join(&nas, "nas offers");
-        wait_for_join(&laptop, "leads to");
-        wait_for_join(&tablet, "leads to");
+        let mut nodes = vec![desk];
+        let page =
+            case.browser.map(|browser| PageNodes::open(browser, &infrastructure, &site, &access, record));
+        match &page {
+            Some(page) => nodes.push(start_page_nodes(&infrastructure, page)),
+            None => nodes.extend(start_native_nodes(&infrastructure, &site, &access)),
+        }
         record.note("all nodes have joined");
 
         Self {
@@ -107,7 +108,8 @@ impl<'a> World<'a> {
             allowance,
             busy: Connection::open(&site.host, BUSY_PORT),
             idle: Connection::open(&site.host, IDLE_PORT),
-            nodes: [desk, nas, laptop, tablet],
+            nodes,
+            page,
             site,
             access,
             next_address: AtomicU8::new(FIRST_NEW_ADDRESS),
@@ -128,9 +130,21 @@ impl<'a> World<'a> {
             .env(self.access.env.clone())
     }
 
-    /// A command on the peer's machine that joins as a new node at `server`.
-    pub(crate) fn caller(&self, server: &Component, args: &str) -> Program {
-        node(&self.infrastructure, "caller", self.peer(), &server.address, args)
+    /// Reaches the peer from a new node of the kind under test. See [`echo_through`].
+    pub(crate) fn call_from_newcomer(&self) -> Result<Instant, String> {
+        match &self.page {
+            Some(page) => page.visit(),
+            None => echo_through(&self.newcomer("pipe desk:echo")),
+        }
+    }
+
+    /// Reaches the idle node from a new node on the peer's machine, which joins at `server`.
+    pub(crate) fn call_idle_node(&self, server: &Component) -> Result<Instant, String> {
+        let mut caller = node(&self.infrastructure, "caller", self.peer(), &server.address, "pipe nas:echo");
+        if self.page.is_some() {
+            caller = caller.line(example("speed"), "echo nas");
+        }
+        echo_through(&caller)
     }
 
     /// A command on a server's own machine that joins as a new node.
@@ -177,6 +191,41 @@ pub(crate) fn echo_through(pipe: &Program) -> Result<Instant, String> {
     if has_echo() { Ok(echoed) } else { Err(pipe.last_line()) }
 }
 
+fn offer(name: &str) -> String {
+    format!("up --name {name} --offer echo={ECHO_PORT}")
+}
+
+fn start_native_nodes(infrastructure: &Infrastructure, site: &Site, access: &Access) -> [Program; 3] {
+    let start = |name: &str, args: &str| {
+        let program = node(infrastructure, name, &site.host, &infrastructure.entry, args);
+        let program = program.env(access.env.clone());
+        program.start();
+        program
+    };
+    let nas = start("nas", &offer("nas"));
+    let laptop = start("laptop", &format!("forward --as laptop desk:echo {BUSY_PORT}"));
+    let tablet = start("tablet", &format!("forward --as tablet desk:echo {IDLE_PORT}"));
+
+    wait_for_join(&nas, "nas offers");
+    wait_for_join(&laptop, "leads to");
+    wait_for_join(&tablet, "leads to");
+    [nas, laptop, tablet]
+}
+
+/// Returns the native peer of the page's nodes.
+fn start_page_nodes(infrastructure: &Infrastructure, page: &PageNodes) -> Program {
+    let server = &infrastructure.components[0].address;
+    let peer = node(infrastructure, pages::PEER, &infrastructure.office.host, server, "");
+    let peer = peer.line(example("speed"), "serve");
+    peer.start();
+    wait_for_join(&peer, "ready");
+
+    page.join("nas");
+    page.forward("laptop", BUSY_PORT);
+    page.forward("tablet", IDLE_PORT);
+    peer
+}
+
 fn node(infrastructure: &Infrastructure, name: &str, host: &Host, server: &str, args: &str) -> Program {
     infrastructure.program(name, host).line(meetpoint(), args).env([
         ("MEETPOINT_RENDEZVOUS", format!("https://{server}")),
@@ -192,11 +241,8 @@ fn wait_for_join(node: &Program, words: &str) {
 
 /// Verifies the premise of G1.
 fn check_with_curl(infrastructure: &Infrastructure, site: &Site, access: &Access) {
-    let (ip, port) = infrastructure.entry.split_once(':').expect("an address and a port");
-    let host = access.nat64_prefix.map_or_else(|| ip.to_owned(), |prefix| format!("[{prefix}{ip}]"));
-    let args = format!(
-        "--silent --show-error --fail --insecure --retry 5 --retry-all-errors https://{host}:{port}/healthz"
-    );
+    let url = access.url(&infrastructure.entry);
+    let args = format!("--silent --show-error --fail --insecure --retry 5 --retry-all-errors {url}/healthz");
 
     let curl = infrastructure.program("curl", &site.host).line("curl", &args).env(access.env.clone());
     let (has_succeeded, output) = curl.run(SETUP_TIMEOUT);
