@@ -117,7 +117,9 @@ function sendFile(file) {
     try {
       const stream = await node.dial(member, 'file');
       await encodeFile(file).pipeTo(stream.writable);
-      await stream.close();
+
+      // The peer closes its side once it has the whole file.
+      await stream.readable.pipeTo(new WritableStream());
     } catch (error) {
       view.showNotice(`Failed to send ${file.name} to ${view.nameOf(member)}: ${error}`);
     }
