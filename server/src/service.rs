@@ -155,28 +155,18 @@ impl Service {
         context: ServiceContext,
         tasks: &TaskTracker,
     ) -> Result<Self, ServiceError> {
-        let ServiceContext {
-            data,
-            broker,
-            foreign_kind,
-            stun,
-            open_join,
-            configured_origins,
-            relay_users,
-            credential_grace,
-            is_leaderless,
-        } = context;
+        let ServiceContext { data, broker, credential_grace, is_leaderless, .. } = context;
         relay::establish_secrets(&store, &data, now).await?;
         let earlier_nodes = rooms::EarlierNodes::load(&store).await?;
-        let cache = Arc::new(Cache::new(stun, relay_users, foreign_kind)?);
+        let cache = Arc::new(Cache::new(context.stun, context.relay_users, context.foreign_kind)?);
         let events = Hub::new();
         let publisher = Publisher {
             cache: Arc::clone(&cache),
             events: events.clone(),
             broker: broker.clone(),
             data: Arc::downgrade(&data),
-            open_join,
-            configured_origins,
+            open_join: context.open_join,
+            configured_origins: context.configured_origins,
             welcome_secret: random::bytes()?,
             served: BTreeMap::new(),
             is_start: true,

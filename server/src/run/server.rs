@@ -193,15 +193,9 @@ impl Server {
             keys,
         });
         let listeners = listen(&app, http, metrics_socket, &config.access_limits)?;
-        let background = Background::new(
-            &config,
-            &app,
-            &decision.verdict,
-            listen_addrs,
-            started,
-            acme,
-            sockets.challenges,
-        );
+        let challenges = sockets.challenges;
+        let background =
+            Background::new(&config, &app, &decision.verdict, listen_addrs, started, acme, challenges);
         // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
         missing_relay::log(&app);
         info.log();

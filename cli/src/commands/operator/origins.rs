@@ -32,7 +32,7 @@ pub(crate) async fn run(args: OriginsArgs) -> Result<(), Failure> {
     match command {
         OriginsCommand::List => {}
         OriginsCommand::Add { origins } => {
-            list.allowed_origins.extend(origins.iter().map(ToString::to_string))
+            list.allowed_origins.extend(origins.iter().map(ToString::to_string));
         }
         OriginsCommand::Remove { origins } => {
             for origin in origins {
