@@ -22,6 +22,7 @@ use super::members::MembersArgs;
 use super::messages::MessagesArgs;
 use super::messages::kills::{KillsArgs, MemberArgs};
 use super::messages::spread::SpreadArgs;
+use super::pages::PagesArgs;
 use super::program::program;
 use super::reach::ReachArgs;
 use super::sdk::SdkArgs;
@@ -72,6 +73,8 @@ pub enum Command {
     Connections(ConnectionsArgs),
     /// Measure one stream on lossy, long and congested lines, beside TCP and iroh. Needs root, socat and tinyproxy.
     Lines(LinesArgs),
+    /// Measure the npm package in a browser and in Node.js. Needs root.
+    Pages(PagesArgs),
     /// Let two members with a slow route between them speak, with a third one near to both. Needs root.
     Detours(DetoursArgs),
     /// Let a cluster of many processes behind NATs form, and kill some of them. Needs root.

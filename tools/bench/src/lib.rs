@@ -36,6 +36,7 @@ pub mod logs;
 pub mod matrix;
 pub mod members;
 pub mod messages;
+pub mod pages;
 pub mod priority;
 pub mod program;
 pub mod reach;
