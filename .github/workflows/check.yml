@@ -20,9 +20,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy --component rustfmt
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy --component rustfmt --target wasm32-unknown-unknown
       - run: cargo fmt --all --check
       - run: cargo clippy --locked --workspace --all-targets --features meetpoint-cli/privileged-tests -- --deny warnings
+      - run: cargo clippy --locked --package meetpoint-js --target wasm32-unknown-unknown -- --deny warnings
       - run: tests/run --only lint
 
   test:

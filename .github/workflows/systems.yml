@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [benchmarks, fuzz, windows, systems, packages, core, size, iroh]
+        step: [benchmarks, fuzz, windows, systems, packages, core, size, iroh, browsers]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # The tests install Debian's packages, and create namespaces as root.
@@ -27,6 +27,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      # Debian's Node.js is too old for the npm package.
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
       - run: .ci/run --full --only ${{ matrix.step }}
