@@ -60,7 +60,15 @@ impl ByteStream {
     /// # Errors
     /// Fails if the connection closed before EOF.
     pub async fn read_some(&self) -> Result<Vec<u8>, Failure> {
-        let mut data = Vec::with_capacity(MAX_READ_BYTES);
+        self.read_up_to(MAX_READ_BYTES).await
+    }
+
+    /// Like [`ByteStream::read_some`], but with another limit, which must not be zero.
+    ///
+    /// # Errors
+    /// Fails if the connection closed before EOF.
+    pub async fn read_up_to(&self, max_bytes: usize) -> Result<Vec<u8>, Failure> {
+        let mut data = Vec::with_capacity(max_bytes);
         self.reader.lock().await.read_buf(&mut data).await.map_err(|error| Failure::of_stream(&error))?;
         Ok(data)
     }
@@ -73,6 +81,15 @@ impl ByteStream {
     pub fn write(&self, data: Bytes) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
         self.connection.count_buffered(data.len());
         self.sender.write(data)
+    }
+
+    /// See [`Sender::write_unqueued`].
+    ///
+    /// # Errors
+    /// As [`ByteStream::write`].
+    pub async fn write_unqueued(&self, data: Bytes) -> Result<(), Failure> {
+        self.connection.count_buffered(data.len());
+        self.sender.write_unqueued(data).await
     }
 
     /// Queues EOF, even if the future is dropped. The stream can still be read afterward.

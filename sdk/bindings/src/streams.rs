@@ -95,6 +95,16 @@ impl<H: SendHalf> Sender<H> {
         async move { written.await?.map_err(|error| Failure::on(error, &connection)) }
     }
 
+    /// Like [`Sender::write`], but avoids the switch to another thread. The caller must have no
+    /// other write pending, and canceling this may leave only a part of `data` in the stream.
+    ///
+    /// # Errors
+    /// As [`Sender::write`].
+    pub async fn write_unqueued(&self, data: Bytes) -> Result<(), Failure> {
+        let written = self.stream.lock().await.send(data).await;
+        written.map_err(|error| Failure::on(error, &self.connection))
+    }
+
     /// Ends the stream after what was written.
     ///
     /// # Errors

@@ -32,8 +32,8 @@ interface Pending {
 const NO_DATA = new Uint8Array();
 /** The longest delay that timers support. */
 const MAX_DELAY_MS = 2 ** 31 - 1;
-/** How many reads may complete without waiting before timers and other I/O get a turn. */
-const MAX_IMMEDIATE_READS = 32;
+/** How many reads and writes may complete without waiting before the event loop gets a turn. */
+const MAX_IMMEDIATE_TRANSFERS = 32;
 
 /** This thread's connection to the Rust module. */
 export class Bridge {
@@ -46,7 +46,7 @@ export class Bridge {
   readonly #yieldTurn?: () => Promise<void>;
   readonly #pending = new Map<number, Pending>();
   #lastCall = 0;
-  #immediateReads = 0;
+  #immediateTransfers = 0;
   #keepAlive?: number;
   #panic?: MeetpointError;
 
@@ -75,8 +75,9 @@ export class Bridge {
     if (polled == null) return this.#wait(call, handle, signal);
 
     const value = decode(polled);
-    if (this.#yieldTurn && typeof polled !== "string" && ++this.#immediateReads > MAX_IMMEDIATE_READS) {
-      this.#immediateReads = 0;
+    const isTransfer = typeof polled !== "string" || !Array.isArray(input);
+    if (this.#yieldTurn && isTransfer && ++this.#immediateTransfers > MAX_IMMEDIATE_TRANSFERS) {
+      this.#immediateTransfers = 0;
       return this.#yieldTurn().then(() => value);
     }
     return value;

@@ -35,8 +35,8 @@ pub(super) fn export_stream(call: &Call, endpoint: &Endpoint, stream: ByteStream
     let mut fields = export_connection(call, endpoint, stream.connection());
 
     let stream = Arc::new(stream);
-    fields["reader"] = call.export(Half(Arc::clone(&stream))).into();
-    fields["writer"] = call.export(Half(stream)).into();
+    fields["reader"] = call.export(Half::new(Arc::clone(&stream))).into();
+    fields["writer"] = call.export(Half::new(stream)).into();
     fields
 }
 
