@@ -184,8 +184,9 @@ impl<'a> Fault<'a> {
             _ => {}
         }
 
-        // A seed continues to relay without its home server.
-        let has_other_relay = self.is_of(Role::Server) && deployment.count(Role::Seed) > 0;
+        // A seed continues to relay without its home server, but a page only reaches it via that server.
+        let has_other_relay =
+            self.is_of(Role::Server) && deployment.count(Role::Seed) > 0 && self.world.case.browser.is_none();
         if deployment.count(self.victim().role) > 1 {
             Remains::Everything
         } else if is_direct || has_other_relay {
