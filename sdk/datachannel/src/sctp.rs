@@ -114,7 +114,7 @@ impl Association {
             }
             (packet::HEARTBEAT_ACK, _) => self.sender.handle_heartbeat_ack(chunk.value),
             (packet::RE_CONFIG, _) if chunk.value.starts_with(&OUTGOING_RESET_REQUEST) => {
-                self.is_closed = true
+                self.is_closed = true;
             }
             (packet::ABORT | packet::SHUTDOWN, _) => self.is_closed = true,
             _ => {}

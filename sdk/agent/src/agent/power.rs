@@ -66,7 +66,7 @@ impl Agent {
             ServerMessage::Classified { .. } => self.power.is_classified = true,
             // An introduction may have crossed the node's message.
             ServerMessage::Wanted | ServerMessage::MemberRelay(_) | ServerMessage::Introduction(_) => {
-                self.wake(now)
+                self.wake(now);
             }
             ServerMessage::Peers { peers } if peers.is_empty() => {
                 for id in std::mem::take(&mut self.power.unconfirmed) {

@@ -160,7 +160,7 @@ fn a_page_allocates_immediately_and_only_through_its_server() {
         rig.agent.set_page();
         rig.input(Input::Interfaces { list: Vec::new(), port_v4: None, port_v6: None });
         rig.join_with(|welcome| {
-            welcome.stun = Some(StunAccess { seed: seed.map(str::to_owned), ..access(true) })
+            welcome.stun = Some(StunAccess { seed: seed.map(str::to_owned), ..access(true) });
         });
 
         let opened = streams(&rig.take());

@@ -169,7 +169,7 @@ impl Session {
                 }
                 Output::Open { .. } => self.changed.notify_one(),
                 Output::Moved { remote } => {
-                    tracing::debug!(peer = ?self.link.peer, %remote, "data channel moved")
+                    tracing::debug!(peer = ?self.link.peer, %remote, "data channel moved");
                 }
                 Output::Closed(reason) => {
                     tracing::debug!(peer = ?self.link.peer, %reason, "data channel closed");
