@@ -185,6 +185,7 @@ impl World {
                 }
                 // The simulated server has no other address.
                 Out::Redirect { .. } => {}
+                Out::MemberRelay { .. } => unreachable!("the simulator has no pages"),
                 Out::Admit(request) => self.admit(*request),
                 Out::Mint { conn, presence: session } => {
                     let credential = Some(self.credential(&session));
