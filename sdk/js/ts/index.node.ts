@@ -17,7 +17,14 @@ interface Addon {
   Session: new (notify: Notify) => Session & { exit(isMainThread: boolean): void };
 }
 
-type WsClient = new (...parameters: unknown[]) => { on(event: string, listener: () => void): void };
+type WsClient = new (...parameters: unknown[]) => {
+  on(event: string, listener: () => void): void;
+  close(): void;
+  terminate(): void;
+};
+
+/** Limits the closing handshake, for which `ws` would keep the process alive for 30 seconds. */
+const CLOSE_TIMEOUT_MS = 1000;
 
 setLoader(async (options) => {
   const backend = process.env.MEETPOINT_BACKEND;
@@ -76,6 +83,11 @@ function webSocketClass(): WsClient {
       super(...parameters);
       // Unlike in a browser, an error event without a listener would terminate the process.
       this.on("error", () => {});
+    }
+
+    override close(): void {
+      super.close();
+      AbortSignal.timeout(CLOSE_TIMEOUT_MS).addEventListener("abort", () => this.terminate());
     }
   };
 }
