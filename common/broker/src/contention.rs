@@ -103,6 +103,12 @@ fn is_same_process(member: &Presence, hello: &Hello) -> bool {
 
 /// Nodes of earlier releases do not know the code, and would try again for ever.
 fn key_in_use(hello: &Hello) -> Refusal {
-    let refusal = Refusal::new(Code::KeyInUse);
+    let mut refusal = Refusal::new(Code::KeyInUse);
+    if hello.page {
+        refusal.hint = "another tab or program is already connected with this key; close it, call `leave` \
+                        on its node, or join with a key from `newKey`"
+            .to_owned();
+    }
+
     if hello.instance.is_some() { refusal } else { Refusal { code: Code::Replaced, ..refusal } }
 }

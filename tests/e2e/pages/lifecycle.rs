@@ -105,3 +105,16 @@ fn a_reloaded_page_rejoins_with_the_same_name(lab: Lab, browser: Browser) {
     assert_ne!(ids[0], ids[1]);
     assert_eq!(ids[2], ids[3]);
 }
+
+in_each_browser!(the_error_for_a_key_in_use_mentions_other_tabs);
+fn the_error_for_a_key_in_use_mentions_other_tabs(lab: Lab, browser: Browser) {
+    let rig = Rig::public(lab);
+    let page = rig.open(browser, &rig.home.host);
+    page.eval("void (sessionStorage.pem = await meetpoint.newKey())");
+
+    let join = format!("start('alice', {{ ...{}, key: sessionStorage.pem }})", rig.options());
+    page.eval(&join);
+
+    let message = page.eval(&format!("{join}.catch((error) => error.message)")).to_string();
+    assert!(message.contains("key_in_use: another tab"), "{message}");
+}

@@ -15,6 +15,9 @@ use error::CONTROL_PATH;
 pub use error::{OpenError, OpenStage};
 pub(crate) use options::{ClosesConnections, OPEN_TIMEOUT, OpenOptions};
 
+/// A page cannot read the response in which a seed or a proxy reports this.
+const SEED_HINT: &str = "If this is a seed or a reverse proxy, the server behind it may be down";
+
 /// Opens a WebSocket to the server's control endpoint. `query` is empty or starts with `?`.
 pub(super) async fn open_websocket(
     options: &OpenOptions,
@@ -47,9 +50,10 @@ fn likely_causes(server: &ServerUrl) -> String {
     }
 
     let Some(origin) = global("origin").as_string() else {
-        return "the likely causes are an unreachable server or an untrusted certificate (Node.js \
-                reads additional authorities from NODE_EXTRA_CA_CERTS)"
-            .to_owned();
+        return format!(
+            "the likely causes are an unreachable server or an untrusted certificate (Node.js \
+             reads additional authorities from NODE_EXTRA_CA_CERTS). {SEED_HINT}"
+        );
     };
     let mixed_content = if origin.starts_with("https:") && !server.tls {
         ". Browsers may also block an http:// server in an https:// page as mixed content"
@@ -61,6 +65,6 @@ fn likely_causes(server: &ServerUrl) -> String {
         "the browser only shows the cause in its console. The likely causes are an unreachable \
          server, an untrusted certificate (a page cannot use a self-signed one), a disallowed \
          origin ({origin}), or a Content-Security-Policy that lacks the server in connect-src. \
-         Open {server}/healthz in this browser to check the first two{mixed_content}"
+         Open {server}/healthz in this browser to check the first two{mixed_content}. {SEED_HINT}"
     )
 }
