@@ -122,6 +122,7 @@ const SERVE: &[Row] = &[
     ("--stun-tls", "1.2.3.4", "off"),
     ("--tls-cert", "/nonexistent/cert", "No such file"),
     ("--tls-key", "/nonexistent/key", "No such file"),
+    ("--allow-origin", "example.org", "must start with https://"),
     ("--trusted-proxy", "proxy", CIDR),
     ("--private-network", "office", CIDR),
     ("--unsolicited-after", "forever", "from 1s to 24h"),

@@ -141,9 +141,10 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "common/broker/src",
         &[
-            "keepalive",
+            "keepalive origin",
             "api limits source",
             "hints state",
+            "pages",
             "candidates",
             "directory introduce judge passes",
             "absence access announcements clusters connection contention discovery dormancy guest handshake leases listings liveness membership observations pairs paths \
