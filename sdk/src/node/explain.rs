@@ -66,10 +66,10 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
         class: found.as_ref().and_then(|peer| peer.class),
         behavior: id.as_ref().and_then(|id| shared.peer_behavior(id)),
         polls: false,
-        // All other relayed members have the class `Unreachable`.
-        page: found
-            .as_ref()
-            .is_some_and(|peer| peer.relayed && peer.class != Some(NetworkClass::Unreachable)),
+        // All other relayed members are either unclassified or `Unreachable`.
+        page: found.as_ref().is_some_and(|peer| {
+            peer.relayed && matches!(peer.class, Some(NetworkClass::Private | NetworkClass::Loopback))
+        }),
     };
     let attempts =
         id.map(|id| shared.with_connect_history(|history| history.of(now, &id))).unwrap_or_default();
