@@ -16,7 +16,7 @@ pub(crate) type Handle = u64;
 
 pub(crate) type Outcome = Result<Output, Failure>;
 
-/// Something whose methods JavaScript can call.
+/// An object with methods that JavaScript can call.
 pub(crate) trait Object: Send + Sync + 'static {
     /// Runs a method. Dropping the future must not lose an incoming item.
     fn call(self: Arc<Self>, call: Call) -> BoxFuture<'static, Outcome>;

@@ -1,4 +1,4 @@
-//! The objects whose methods the TypeScript classes call.
+//! The objects behind the TypeScript classes.
 
 use futures_util::future::BoxFuture;
 use meetpoint_bindings::{Failure, Kind};

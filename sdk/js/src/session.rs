@@ -37,7 +37,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Creates a session whose handle 0 is the [`Library`]. Any thread may call `notify`.
+    /// Creates a session with the [`Library`] as handle 0. Any thread may call `notify`.
     pub(crate) fn new(notify: impl Fn(CallId) + Send + Sync + 'static) -> Self {
         let mut table = Table::default();
         table.insert(Arc::new(Library));
