@@ -62,6 +62,9 @@ impl Broker {
         let Some(state) = self.conns.get(&conn) else { return };
         match (&state.phase, message) {
             (_, ClientMessage::Origin { origin }) => self.set_origin(conn, &origin),
+            (Phase::Greeting, ClientMessage::EarlyChallenge { cluster }) => {
+                self.send_early_challenge(now, conn, &cluster);
+            }
             (Phase::Greeting, ClientMessage::Hello(hello)) => self.handle_hello(now, conn, *hello, None),
             (Phase::Challenged(_), ClientMessage::Proof(proof)) => self.handle_proof(now, conn, proof),
             (Phase::Resuming(_), ClientMessage::Leave) => self.abandon(now, conn),
@@ -122,7 +125,10 @@ impl Broker {
             ClientMessage::Members(report) => self.members_reported(conn, report),
             ClientMessage::Offers { offers } => self.offers_reported(conn, offers),
             ClientMessage::Lease(asked) => self.lease_requested(now, conn, asked),
-            ClientMessage::Resumed { .. } | ClientMessage::Origin { .. } | ClientMessage::Unknown => {}
+            ClientMessage::Resumed { .. }
+            | ClientMessage::Origin { .. }
+            | ClientMessage::EarlyChallenge { .. }
+            | ClientMessage::Unknown => {}
             ClientMessage::Leave => {
                 self.send(conn, ServerMessage::Left);
                 self.outputs.push_back(Output::Close { conn });

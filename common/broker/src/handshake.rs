@@ -203,8 +203,19 @@ impl Broker {
         };
         let nonce = Nonce::from_bytes(self.random());
         let presence = PresenceId::from_bytes(self.random());
-        let challenge =
-            Challenge { proven: early_proof.is_some(), ..Challenge::new(nonce, cluster_key, server_key) };
+
+        let sent = self.conns.get_mut(&conn).and_then(|state| state.early_challenge.take());
+        let is_sent = sent.is_some();
+        let challenge = match sent {
+            Some(sent) if sent.cluster_key == cluster_key => *sent,
+            Some(_) => {
+                let detail = "the early challenge was requested for a different cluster";
+                return self.refuse(now, conn, Refusal::new(Code::OutOfOrder).detail(detail));
+            }
+            None => {
+                Challenge { proven: early_proof.is_some(), ..Challenge::new(nonce, cluster_key, server_key) }
+            }
+        };
         let transcript = Transcript::new(&hello, &challenge);
 
         let rights = Rights::default();
@@ -213,7 +224,9 @@ impl Broker {
         let joining = Joining { hello, cluster, name, capabilities, transcript, presence, rights, is_early };
         if let Some(state) = self.conns.get_mut(&conn) {
             state.phase = Phase::Challenged(Box::new(joining));
-            self.send_challenge(now, conn, node, challenge);
+            if !is_sent {
+                self.send_challenge(now, conn, node, challenge);
+            }
         }
 
         if let Some(proof) = early_proof {

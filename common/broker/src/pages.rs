@@ -11,8 +11,8 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::wire::{MEMBER_RELAY_IP, Refusal, TAKES_PAGES};
-use meetpoint_proto::{Code, EffectiveNetwork};
+use meetpoint_proto::wire::{Challenge, MEMBER_RELAY_IP, Refusal, ServerMessage, TAKES_PAGES};
+use meetpoint_proto::{ClusterName, Code, EffectiveNetwork, Nonce, PublicKey};
 
 use crate::api::{ClusterConfig, ConnId, Output};
 use crate::state::{Phase, Presence};
@@ -51,6 +51,30 @@ impl Broker {
         };
 
         if is_allowed { Ok(()) } else { Err(origin_error(cluster, origin)) }
+    }
+
+    /// Sends a page its challenge without waiting for `hello`.
+    ///
+    /// Nothing is sent if the join may be deferred, or if the cluster does not admit the page. The
+    /// response to `hello` then reports the reason.
+    pub(crate) fn send_early_challenge(&mut self, now: Instant, conn: ConnId, cluster: &str) {
+        if self.is_failing_over(now) {
+            return;
+        }
+        let Ok(cluster) = cluster.parse::<ClusterName>() else { return };
+        let Some(config) = self.clusters.get(&cluster).map(|cluster| &cluster.config) else { return };
+        if config.home.is_some() || self.check_origin(conn, config, true).is_err() {
+            return;
+        }
+
+        let cluster_key = PublicKey::from(&config.key);
+        let challenge = Challenge::new(Nonce::from_bytes(self.random()), cluster_key, None);
+        if let Some(state) = self.conns.get_mut(&conn)
+            && state.early_challenge.is_none()
+        {
+            state.early_challenge = Some(Box::new(challenge.clone()));
+            self.send(conn, ServerMessage::Challenge(challenge));
+        }
     }
 
     /// Rejects a member if its origin is no longer allowed.

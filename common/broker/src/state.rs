@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_proto::join::Transcript;
-use meetpoint_proto::wire::{Hello, Refusal};
+use meetpoint_proto::wire::{Challenge, Hello, Refusal};
 use meetpoint_proto::{Capability, ClusterName, LeaseName, NodeId, NodeName, PresenceId, TicketId};
 
 use crate::api::{AdmissionProof, ConnId, Site};
@@ -53,6 +53,8 @@ pub(crate) struct Conn {
     pub(crate) polls: bool,
     /// The `Origin` header, if a browser has opened the connection.
     pub(crate) origin: Option<Box<str>>,
+    /// The challenge that was sent before `hello`, until `hello` arrives.
+    pub(crate) early_challenge: Option<Box<Challenge>>,
     /// A server holds the connection beyond the end of this broker.
     pub(crate) is_resumable: bool,
     /// That server can take over the keep-alive.
@@ -68,6 +70,7 @@ impl Conn {
             site: None,
             polls: false,
             origin: None,
+            early_challenge: None,
             is_resumable: false,
             takes_orders: false,
             attestation: None,

@@ -44,7 +44,9 @@ pub use self::lease::{
     QUORUM_LEASE, REMOVAL_DECISION,
 };
 pub use self::offers::{MAX_OFFER_USERS, MAX_OFFERS, Offer};
-pub use self::pages::{MEMBER_RELAY_IP, MEMBER_RELAY_NAME, parse_relay_login, relay_login_subprotocol};
+pub use self::pages::{
+    EARLY_CHALLENGE_QUERY, MEMBER_RELAY_IP, MEMBER_RELAY_NAME, parse_relay_login, relay_login_subprotocol,
+};
 pub use self::relays::{MAX_RELAYS, RELAYS_PER_PAIR, RelayRtt, RelayState, relay_key};
 pub use self::report::{MAX_REPORTED_NODES, MAX_REPORTED_SERVICES, MemberReport, MemberWork, ServiceWork};
 pub use self::resumption::{PresenceRecord, Resumption};
@@ -139,6 +141,12 @@ pub enum ClientMessage {
     Origin {
         /// The value of the header.
         origin: String,
+    },
+    /// Requests the challenge before `hello`. The server inserts this if the URL of the connection
+    /// contains [`EARLY_CHALLENGE_QUERY`].
+    EarlyChallenge {
+        /// The cluster that the node is going to join.
+        cluster: String,
     },
     /// Opens the dialogue.
     Hello(Box<Hello>),

@@ -28,7 +28,7 @@ use super::url::{MAX_SERVERS, ServerUrl};
 /// The secrets' keys, and the servers that have proven one. Shared by all connections of a node.
 #[derive(Debug, Default)]
 pub(crate) struct SecretTrust {
-    cluster: Option<ClusterName>,
+    pub(super) cluster: Option<ClusterName>,
     state: Mutex<State>,
 }
 

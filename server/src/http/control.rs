@@ -25,6 +25,7 @@ pub(crate) mod link;
 mod origin;
 pub(super) mod polling;
 pub(crate) mod polling_sessions;
+mod preamble;
 pub(crate) mod right;
 mod secret_proof;
 pub(crate) mod seed_links;
@@ -49,8 +50,7 @@ use meetpoint_proto::addr;
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
-    DecodeError, EARLY_JOIN_HEADER, EarlyJoin, LEADERLESS_HEADER, MAX_FRAME_BYTES, Refusal, ServerMessage,
-    decode_client, encode,
+    DecodeError, LEADERLESS_HEADER, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode,
 };
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -58,6 +58,7 @@ use tokio_tungstenite::tungstenite::{Error as SocketError, Message};
 use tracing::debug;
 
 use self::inline_relay::InlineRelay;
+use self::preamble::{EarlyRequest, Preamble};
 use self::socket::{Socket, Upgrade};
 use super::App;
 use super::middleware::problem::{Problem, ProblemCode};
@@ -96,9 +97,8 @@ pub(super) async fn upgrade(
     }
 
     let response_headers = handshake_headers(&app, source, binding, &headers).await?;
+    let preamble = Preamble::parse(&upgrade.uri, &headers, binding.map(|Extension(binding)| binding));
     let (response, pending) = upgrade.accept(response_headers);
-
-    let preamble = Preamble::parse(&headers, binding.map(|Extension(binding)| binding));
 
     // Box the long-lived future, because each wrapper around it may double its size.
     let task = Box::pin(serve(pending, app.clone(), addr::unmap(source), Route::new(via, hop), preamble));
@@ -125,51 +125,6 @@ async fn handshake_headers(
     }
 
     Ok(headers)
-}
-
-/// The parts of an upgrade request that the broker receives before the node's first frame.
-struct Preamble {
-    /// The `origin` message, if the request came from a browser.
-    origin: Option<String>,
-    early: Option<Box<EarlyRequest>>,
-}
-
-impl Preamble {
-    fn parse(headers: &HeaderMap, binding: Option<ChannelBinding>) -> Box<Self> {
-        Box::new(Self { origin: origin::of_upgrade(headers), early: EarlyRequest::parse(headers, binding) })
-    }
-
-    /// Delivers the messages, and returns the early join so that its repetition can be dropped.
-    async fn deliver(
-        self: Box<Self>,
-        inbox: &impl Inbox,
-        conn: ConnId,
-    ) -> Result<Option<Box<EarlyRequest>>, Gone> {
-        if let Some(message) = &self.origin {
-            inbox.text(conn, message).await?;
-        }
-        if let Some(request) = &self.early {
-            inbox.early(conn, request).await?;
-        }
-
-        Ok(self.early)
-    }
-}
-
-/// The handshake messages that a node has included in its upgrade request.
-struct EarlyRequest {
-    join: Box<EarlyJoin>,
-    /// The text of the `hello` frame, which the node repeats once the WebSocket is open.
-    hello: String,
-    binding: Option<ChannelBinding>,
-}
-
-impl EarlyRequest {
-    /// Returns `None` if the header is missing or invalid. The node then joins as usual.
-    fn parse(headers: &HeaderMap, binding: Option<ChannelBinding>) -> Option<Box<Self>> {
-        let (join, hello) = EarlyJoin::from_header(headers.get(EARLY_JOIN_HEADER)?.to_str().ok()?)?;
-        Some(Box::new(Self { join: Box::new(join), hello, binding }))
-    }
 }
 
 /// The destination for messages from nodes: either the local broker or the link to the leader.

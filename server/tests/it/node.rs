@@ -36,16 +36,27 @@ impl Control {
     pub(crate) async fn open_from(source: Ipv4Addr, server: SocketAddr) -> Self {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind((source, 0).into()).unwrap();
-        Self::open_over(socket.connect(server).await.unwrap(), server, &[]).await
+        Self::open_over(socket.connect(server).await.unwrap(), server, "", &[]).await
     }
 
     /// With these headers, as a proxy would add them.
     pub(crate) async fn open_with(server: SocketAddr, headers: &[(&'static str, &str)]) -> Self {
-        Self::open_over(TcpStream::connect(server).await.unwrap(), server, headers).await
+        Self::open_over(TcpStream::connect(server).await.unwrap(), server, "", headers).await
     }
 
-    async fn open_over(stream: TcpStream, server: SocketAddr, headers: &[(&'static str, &str)]) -> Self {
-        let mut request = format!("ws://{server}/v1/control").into_client_request().unwrap();
+    /// Opens a connection as a page does, and requests an early challenge for `cluster`.
+    pub(crate) async fn open_early(server: SocketAddr, origin: &str, cluster: &str) -> Self {
+        let stream = TcpStream::connect(server).await.unwrap();
+        Self::open_over(stream, server, &format!("?challenge={cluster}"), &[("origin", origin)]).await
+    }
+
+    async fn open_over(
+        stream: TcpStream,
+        server: SocketAddr,
+        query: &str,
+        headers: &[(&'static str, &str)],
+    ) -> Self {
+        let mut request = format!("ws://{server}/v1/control{query}").into_client_request().unwrap();
         for (name, value) in headers {
             request.headers_mut().append(*name, value.parse().unwrap());
         }

@@ -21,7 +21,7 @@ use crate::node::{Control, Node};
 use crate::running::{Running, config};
 
 const CLUSTER: &str = "/v1/clusters/default";
-const ORIGIN: &str = "https://app.example.org";
+pub(crate) const ORIGIN: &str = "https://app.example.org";
 const OTHER_ORIGIN: &str = "https://example.com";
 const FLAGS: [&str; 4] = ["--allow-origin", ORIGIN, "--relay-ip", "127.0.0.1"];
 
@@ -48,6 +48,19 @@ pub(crate) async fn assert_rejected(server: SocketAddr, origin: &str, node: &Nod
     let refusal = control.refused().await;
     assert_eq!(refusal.code, Code::OriginNotAllowed);
     assert!(refusal.hint.contains(origin), "{refusal:?}");
+}
+
+/// Waits for an early challenge, and then sends `hello` and `proof` together.
+pub(crate) async fn join_early(server: SocketAddr, node: &Node) {
+    let mut control = Control::open_early(server, ORIGIN, "default").await;
+    let Some(ServerMessage::Challenge(challenge)) = control.next().await else { panic!("no challenge") };
+
+    let hello = node.hello();
+    control.send(&ClientMessage::Hello(Box::new(hello.clone()))).await;
+    control.send(&ClientMessage::Proof(node.proof(&hello, &challenge))).await;
+
+    let response = control.next().await;
+    assert!(matches!(response, Some(ServerMessage::Welcome(_))), "{response:?}");
 }
 
 /// Carries TURN in binary messages that start with `tag`.
@@ -80,6 +93,39 @@ async fn member_relay(server: &Running, control: &mut Control) -> (Client, Box<S
     let protocols = format!("turn, {}", relay_login_subprotocol(&login));
     let socket = Control::open_with(server.info.http, &[("sec-websocket-protocol", &protocols)]).await;
     (Client::log_in_over(turn_wire(socket, &[]), &access.username, &access.password).await, access)
+}
+
+#[tokio::test]
+async fn an_early_challenge_is_only_valid_on_its_own_connection() {
+    let (server, _dir) = Running::fresh(&FLAGS).await;
+    let http = server.info.http;
+    let node = page(&server, 1, "alice");
+
+    let mut first = Control::open_early(http, ORIGIN, "default").await;
+    let Some(ServerMessage::Challenge(challenge)) = first.next().await else { panic!("no challenge") };
+    let mut second = Control::open_early(http, ORIGIN, "default").await;
+    let hello = node.hello();
+    second.send(&ClientMessage::Hello(Box::new(hello.clone()))).await;
+    second.send(&ClientMessage::Proof(node.proof(&hello, &challenge))).await;
+    assert_eq!(second.refused().await.code, Code::BadSignature);
+
+    join_early(http, &node).await;
+}
+
+#[tokio::test]
+async fn an_unusable_request_for_an_early_challenge_is_ignored() {
+    let (server, _dir) = Running::fresh(&FLAGS).await;
+    let http = server.info.http;
+
+    for (seed, cluster) in [(1, "unknown"), (2, ""), (3, "%22")] {
+        let node = page(&server, seed, &format!("page-{seed}"));
+        Control::open_early(http, ORIGIN, cluster).await.join(&node).await.unwrap();
+    }
+
+    let mut control = Control::open_early(http, OTHER_ORIGIN, "default").await;
+    control.send(&ClientMessage::Hello(Box::new(page(&server, 4, "alice").hello()))).await;
+    let Some(ServerMessage::Rejected(refusal)) = control.next().await else { panic!("no rejection") };
+    assert_eq!(refusal.code, Code::OriginNotAllowed);
 }
 
 #[tokio::test]

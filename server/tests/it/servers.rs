@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::client::{Reply, get};
 use crate::node::Node;
-use crate::pages::assert_rejected;
+use crate::pages::{ORIGIN, assert_rejected, join_early};
 use crate::running::config;
 
 /// Timeout for any step of a test: longer than the server ever takes.
@@ -51,7 +51,7 @@ impl Member {
 
     fn start_with(&self, seeds: &str, join: &[&Self], more: &[&str]) -> JoinHandle<()> {
         let (http, metrics) = (self.http.to_string(), self.metrics.to_string());
-        let flags = ["--http", &http, "--metrics", &metrics, "--seed", seeds];
+        let flags = ["--http", &http, "--metrics", &metrics, "--seed", seeds, "--allow-origin", ORIGIN];
         let mut config = config(&self.data, &[&flags[..], more].concat());
         let short = Duration::from_millis(50);
         config.seed_timing =
@@ -127,6 +127,7 @@ async fn each_server_reports_its_own_health_and_metrics() {
     let join_token = std::fs::read_to_string(first.data.join("join-token")).unwrap();
     let node = Node::new(1, "alice", &join_token.trim().parse().unwrap());
     assert_rejected(second.http, "https://example.com", &node).await;
+    join_early(second.http, &node).await;
 
     first.stop.cancel();
     second.stop.cancel();

@@ -13,6 +13,12 @@ pub const MEMBER_RELAY_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 /// name for a seed.
 pub const MEMBER_RELAY_NAME: &str = "@members";
 
+/// The start of the query with which a page requests an *early challenge*. The cluster's name follows.
+///
+/// The server then sends its challenge as soon as the WebSocket opens, which saves a round trip. A
+/// server that ignores the query responds to `hello` as usual.
+pub const EARLY_CHALLENGE_QUERY: &str = "challenge=";
+
 const LOGIN_PREFIX: &str = "meetpoint-login.";
 
 /// Encodes the value of [`SEED_RELAY_HEADER`](super::SEED_RELAY_HEADER) as a WebSocket subprotocol,

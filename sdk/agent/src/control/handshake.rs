@@ -213,6 +213,13 @@ impl Handshake {
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(detail));
         }
 
+        // A page's challenge does not wait for `hello`, so `welcome` is the server's first response.
+        let round_trip = if env.is_page {
+            now.saturating_duration_since(self.started_at + *round_trip)
+        } else {
+            *round_trip
+        };
+
         let may_use_stun = welcome.effective == EffectiveNetwork::Public && !env.is_private_only();
         let idle_timeout = Duration::from_millis(u64::from(welcome.idle_timeout_ms));
         let lifetime_s =
@@ -225,7 +232,7 @@ impl Handshake {
             clock,
             local: self.local,
             server: self.server,
-            round_trip: Some(*round_trip),
+            round_trip: Some(round_trip),
             observed: welcome.observed.ip().to_canonical(),
             stun: if may_use_stun { welcome.stun } else { None },
             certificate: welcome.certificate,

@@ -1,7 +1,8 @@
 //! The control channel of a page, over the browser's WebSocket.
 //!
-//! A page can neither send nor read the headers of the handshake. It therefore has no early join,
-//! and cannot tell from a probe whether a server has a leader.
+//! A page can neither send nor read the headers of the handshake. It therefore requests an early
+//! challenge instead of sending an early join, and cannot tell from a probe whether a server has a
+//! leader.
 
 use std::sync::Arc;
 
@@ -22,12 +23,18 @@ pub(super) async fn run(
     channel_id: u64,
     events: &mpsc::Sender<(u64, ControlEvent)>,
 ) -> Option<OpenError> {
+    // The package's `preconnect.ts` predicts this URL.
+    let query = match &options.secrets.cluster {
+        Some(cluster) => format!("?{}{cluster}", wire::EARLY_CHALLENGE_QUERY),
+        None => String::new(),
+    };
+
     let socket = tokio::select! {
         biased;
         // The agent sends nothing before the channel opens, so this means that it has given up.
         // Browsers would make the next attempt wait until this one has ended.
         _ = messages.recv() => return None,
-        opened = open_websocket(options, "", &[]) => match opened {
+        opened = open_websocket(options, &query, &[]) => match opened {
             Ok(socket) => ControlSocket::new(socket),
             Err(error) => return Some(error),
         },

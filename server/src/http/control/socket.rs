@@ -13,7 +13,7 @@ use axum::extract::FromRequestParts;
 use axum::extract::ws::WebSocketUpgrade;
 use axum::http::header::{CONNECTION, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
@@ -40,6 +40,7 @@ const BATCH_BYTES: usize = 16 * 1024;
 pub(crate) struct Upgrade {
     /// The same request as an axum extractor, for handlers that need a regular, buffered WebSocket.
     pub(super) buffered: WebSocketUpgrade,
+    pub(super) uri: Uri,
     pending: OnUpgrade,
     accept_key: String,
 }
@@ -56,7 +57,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Upgrade {
             return Err(NoUpgrade("the control channel requires HTTP/1.1".to_owned()));
         };
 
-        Ok(Self { buffered, pending, accept_key: derive_accept_key(key.as_bytes()) })
+        Ok(Self { buffered, uri: parts.uri.clone(), pending, accept_key: derive_accept_key(key.as_bytes()) })
     }
 }
 

@@ -23,7 +23,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::addr;
 use meetpoint_proto::secret::channel::ChannelBinding;
-use meetpoint_proto::wire::CONTROL_PATH;
+use meetpoint_proto::wire::{CONTROL_PATH, EARLY_CHALLENGE_QUERY};
 use meetpoint_relay::RelayHandle;
 use tokio::time::timeout;
 use tower::ServiceExt as _;
@@ -47,8 +47,11 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a connection that begins with these bytes asks for a control channel.
 pub(crate) fn is_control_request(start: &[u8]) -> bool {
-    let path = start.strip_prefix(b"GET ").and_then(|rest| rest.strip_prefix(CONTROL_PATH.as_bytes()));
-    path.is_some_and(|rest| rest.starts_with(b" "))
+    match start.strip_prefix(b"GET ").and_then(|rest| rest.strip_prefix(CONTROL_PATH.as_bytes())) {
+        Some([b' ', ..]) => true,
+        Some([b'?', query @ ..]) => query.starts_with(EARLY_CHALLENGE_QUERY.as_bytes()),
+        _ => false,
+    }
 }
 
 /// Opens the control connections that this server holds. Clones share their state.
@@ -157,8 +160,8 @@ async fn upgrade(
         Some(verdict) => verdict.into_headers()?,
         None => HeaderMap::new(),
     };
+    let preamble = Preamble::parse(&upgrade.uri, &headers, binding);
     let (response, pending) = upgrade.accept(proof);
-    let preamble = Preamble::parse(&headers, binding);
     tasks.spawn(
         "control connection",
         Box::pin(hold(pending, holder.clone(), source, is_exposed, Route::new(None, hop), preamble)),
