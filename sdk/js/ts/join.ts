@@ -6,6 +6,7 @@ import { snakeCase } from "./events.js";
 import { library } from "./load.js";
 import { Node, type NodeFields } from "./node.js";
 import type { FetchPass, JoinOptions } from "./options.js";
+import { preconnect } from "./preconnect.js";
 
 /** The options that the Rust module expects in seconds. */
 const DURATIONS: string[] = [
@@ -39,6 +40,15 @@ export async function join(options: JoinOptions): Promise<Node> {
   const settings = Object.entries(rest).flatMap(([name, value]) => toSettings(name, value));
 
   signal?.throwIfAborted();
+  const discardSocket = preconnect(options);
+  try {
+    return await start(settings, pass, signal);
+  } finally {
+    discardSocket?.();
+  }
+}
+
+async function start(settings: [string, string][], pass?: FetchPass, signal?: AbortSignal): Promise<Node> {
   const root = await unlessAborted(library(), signal);
   const starter = root.adopt(root.callSync("starter"));
   const ended = new AbortController();

@@ -23,6 +23,17 @@ export const channels = [];
 /** Every WebAssembly memory that the SDK has created. @type {WebAssembly.Memory[]} */
 export const memories = [];
 
+/** Every WebSocket that the SDK has created. @type {WebSocket[]} */
+export const sockets = [];
+
+globalThis.WebSocket = new Proxy(WebSocket, {
+  construct(target, args) {
+    const socket = Reflect.construct(target, args);
+    sockets.push(socket);
+    return socket;
+  },
+});
+
 RTCPeerConnection.prototype.createDataChannel = new Proxy(RTCPeerConnection.prototype.createDataChannel, {
   apply(create, connection, args) {
     channels.push(Reflect.apply(create, connection, args));
@@ -46,6 +57,26 @@ export async function start(name, options) {
   nodes[name] = await join({ name, listen: SERVICE, pathLossTimeout: 600_000, ...options });
   serve(nodes[name]).catch(console.error);
   return nodes[name].id;
+}
+
+/**
+ * Starts `alice`, but delays the download of the module until an event of the first WebSocket.
+ *
+ * @param {Parameters<typeof join>[0]} options
+ * @param {string} event
+ * @param {boolean} expires Whether the timers that `join` sets immediately may fire.
+ */
+export function startWithSlowDownload(options, event, expires) {
+  const { fetch, setTimeout } = globalThis;
+  globalThis.fetch = async (url) => {
+    await new Promise((resolve) => sockets[0].addEventListener(event, resolve));
+    return fetch(url);
+  };
+  if (!expires) Object.assign(globalThis, { setTimeout() {} });
+
+  const starting = start('alice', options);
+  Object.assign(globalThis, { fetch, setTimeout });
+  return starting;
 }
 
 /**

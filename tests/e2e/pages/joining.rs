@@ -69,6 +69,21 @@ fn the_error_for_an_untrusted_certificate_lists_the_likely_causes(lab: Lab, brow
     }
 }
 
+in_each_browser!(the_socket_opens_while_the_module_loads);
+fn the_socket_opens_while_the_module_loads(lab: Lab, browser: Browser) {
+    let rig = Rig::public(lab);
+    let page = rig.open(browser, &rig.home.host);
+
+    // The socket is used if the module arrives soon enough, and is replaced otherwise.
+    for (event, expires, states) in [("message", false, json!([1])), ("close", true, json!([3, 1]))] {
+        page.command("reload");
+        page.eval(&format!("startWithSlowDownload({}, '{event}', {expires})", rig.options()));
+
+        assert_eq!(page.eval("sockets.map((socket) => socket.readyState)"), states);
+        rig.expect_reachable("alice");
+    }
+}
+
 in_each_browser!(a_web_worker_joins_and_is_relayed);
 fn a_web_worker_joins_and_is_relayed(lab: Lab, browser: Browser) {
     let rig = Rig::public(lab);

@@ -1,10 +1,11 @@
 //! The host's WebSocket, with limits on the data that is buffered in each direction.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use js_sys::{Array, Set, Uint8Array};
+use js_sys::{Array, Function, Set, Uint8Array};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use wasm_bindgen::{JsCast as _, JsValue};
@@ -28,6 +29,7 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(2);
 thread_local! {
     /// All sockets that have not been dropped.
     static SOCKETS: Set = Set::default();
+    static TAKE_PRECONNECTED: RefCell<Option<Function>> = const { RefCell::new(None) };
 }
 
 /// A message of a [`WebSocket`].
@@ -58,6 +60,14 @@ pub struct WebSocket {
 }
 
 impl WebSocket {
+    /// Lets [`connect`](Self::connect) use sockets that were opened before the module was loaded.
+    ///
+    /// `take` is called with a URL, and may return a socket for it. It must then dispatch that
+    /// socket's earlier events again in a microtask.
+    pub fn use_preconnected(take: Function) {
+        TAKE_PRECONNECTED.set(Some(take));
+    }
+
     /// Starts connecting to `url`.
     ///
     /// # Errors
@@ -69,8 +79,7 @@ impl WebSocket {
             return Err(reason.to_owned());
         }
 
-        let protocols: Array = protocols.iter().copied().map(JsValue::from_str).collect();
-        let socket = web_sys::WebSocket::new_with_str_sequence(url, &protocols).map_err(|error| {
+        let socket = open(url, protocols).map_err(|error| {
             format!(
                 "{}; an https:// page needs an https:// server (mixed content), and the page's \
                  Content-Security-Policy must allow the server in connect-src",
@@ -167,6 +176,17 @@ impl Drop for WebSocket {
         SOCKETS.with(|sockets| sockets.delete(&self.socket));
         self.close();
     }
+}
+
+fn open(url: &str, protocols: &[&str]) -> Result<web_sys::WebSocket, JsValue> {
+    if let Some(take) = TAKE_PRECONNECTED.with_borrow(Clone::clone)
+        && let Ok(socket) = take.call1(&JsValue::UNDEFINED, &url.into())?.dyn_into()
+    {
+        return Ok(socket);
+    }
+
+    let protocols: Array = protocols.iter().copied().map(JsValue::from_str).collect();
+    web_sys::WebSocket::new_with_str_sequence(url, &protocols)
 }
 
 pub(super) fn close_all() {

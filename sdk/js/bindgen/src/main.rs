@@ -2,6 +2,8 @@
 //!
 //! This replaces the wasm-bindgen CLI, whose version would have to match `Cargo.lock` exactly.
 
+mod precompile;
+
 use std::env;
 use std::error::Error;
 
@@ -13,14 +15,16 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: meetpoint-js-bindgen MODULE DIRECTORY".into());
     };
 
-    Bindgen::new()
+    let mut output = Bindgen::new()
         .input_path(module)
         .out_name("glue")
         .web(true)?
         .omit_default_module_path(true)
-        .demangle(false)
         .remove_name_section(true)
         .remove_producers_section(true)
-        .generate(directory)?;
+        .generate_output()?;
+
+    precompile::add_exports(output.wasm_mut());
+    output.emit(directory)?;
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use js_sys::{Array, JSON, Map, Promise};
-use meetpoint_io::web::{global, property, resolve};
+use meetpoint_io::web::{property, resolve};
 use serde_json::{Value, json};
 use wasm_bindgen::prelude::*;
 use web_sys::EventTarget;
@@ -54,8 +54,10 @@ pub(super) struct Rtc {
 }
 
 impl Rtc {
+    /// Checks that a connection can be created. This also makes the browser start its WebRTC
+    /// threads, which would otherwise delay the handshake with the first peer.
     pub(super) fn is_available() -> bool {
-        global("RTCPeerConnection").is_function()
+        PeerConnection::new(&JsValue::UNDEFINED).inspect(PeerConnection::close).is_ok()
     }
 
     pub(super) fn new(stun_servers: &[SocketAddr]) -> Result<Self, JsValue> {
