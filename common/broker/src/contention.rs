@@ -44,11 +44,20 @@ impl Broker {
     }
 
     /// The registry says that another node has the name.
-    pub(crate) fn name_refused(&mut self, now: Instant, conn: ConnId, refusal: Refusal) {
-        let holder = match self.conns.get(&conn).map(|state| &state.phase) {
-            Some(Phase::Admitting(joining)) => self.name_holder(joining).filter(|holder| holder.ephemeral),
-            _ => None,
+    pub(crate) fn name_refused(&mut self, now: Instant, conn: ConnId, mut refusal: Refusal) {
+        let Some(Phase::Admitting(joining)) = self.conns.get(&conn).map(|state| &state.phase) else {
+            return self.refuse(now, conn, refusal);
         };
+        if joining.hello.page {
+            let source = if joining.hello.pass.is_some() { "claim of its pass" } else { "option" };
+            refusal.hint = format!(
+                "another tab or node has the name {}; give each tab its own name in the `name` {source}, or \
+                 supply the `key` with which the name was registered",
+                joining.name
+            );
+        }
+
+        let holder = self.name_holder(joining).filter(|holder| holder.ephemeral);
         match holder.and_then(|holder| self.presences.get(&holder.id).copied()) {
             Some(member) => self.contend(now, conn, member, refusal),
             None => self.refuse(now, conn, refusal),
