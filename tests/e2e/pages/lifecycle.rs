@@ -106,8 +106,8 @@ fn a_reloaded_page_rejoins_with_the_same_name(lab: Lab, browser: Browser) {
     assert_eq!(ids[2], ids[3]);
 }
 
-in_each_browser!(the_error_for_a_key_in_use_mentions_other_tabs);
-fn the_error_for_a_key_in_use_mentions_other_tabs(lab: Lab, browser: Browser) {
+in_each_browser!(the_errors_for_a_key_or_name_in_use_mention_other_tabs);
+fn the_errors_for_a_key_or_name_in_use_mention_other_tabs(lab: Lab, browser: Browser) {
     let rig = Rig::public(lab);
     let page = rig.open(browser, &rig.home.host);
     page.eval("void (sessionStorage.pem = await meetpoint.newKey())");
@@ -117,4 +117,30 @@ fn the_error_for_a_key_in_use_mentions_other_tabs(lab: Lab, browser: Browser) {
 
     let message = page.eval(&format!("{join}.catch((error) => error.message)")).to_string();
     assert!(message.contains("key_in_use: another tab"), "{message}");
+
+    let join = format!("start('alice', {})", rig.options());
+    let message = page.eval(&format!("{join}.catch((error) => error.message)")).to_string();
+    assert!(message.contains("name_taken: another tab"), "{message}");
+}
+
+in_each_browser!(a_reload_fails_the_streams_of_peers_without_an_eof);
+fn a_reload_fails_the_streams_of_peers_without_an_eof(lab: Lab, browser: Browser) {
+    let rig = Rig::public(lab);
+    let peer = rig.open(Browser::Chromium, &rig.office.host);
+    peer.eval(&format!("start('alice', {{ ...{}, pathLossTimeout: 30_000 }})", rig.options()));
+    let page = rig.open(browser, &rig.home.host);
+
+    for (is_relayed, name) in [(true, "bob"), (false, "carol")] {
+        page.eval(&format!("start('{name}', {{ ...{}, relayOnly: {is_relayed} }})", rig.options()));
+        peer.eval(&format!("dial('alice', '{name}')"));
+        peer.until(&format!("echoes.alice.stream.path.direct !== {is_relayed}"));
+        peer.eval("echoes.alice.write([1]).then(() => echoes.alice.read(1))");
+
+        page.command("reload");
+        let reason = peer.eval("echoes.alice.read(1).catch((error) => error.closeReason)");
+
+        // Firefox closes WebSockets before `pagehide`, and data channels are not flushed.
+        let may_be_silent = browser == Browser::Firefox || !is_relayed;
+        assert!(reason == "peer_left" || (may_be_silent && reason == "path_lost"), "{name}: {reason}");
+    }
 }

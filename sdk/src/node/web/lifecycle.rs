@@ -1,8 +1,8 @@
 //! Translates the browser's lifecycle events into the notifications of a sleeping laptop.
 //!
 //! A page that is frozen or enters the back/forward cache suspends its node, so that peers keep
-//! their connections until it returns. A page that is closed or reloaded never returns. The browser
-//! closes its WebSocket, which the server treats like the exit of a process. A hidden page keeps
+//! their connections until it returns. A page that is closed or reloaded never returns, so it
+//! aborts its connections, although the browser may not deliver those packets. A hidden page keeps
 //! running. Going offline only triggers a check, because a local server may still be reachable.
 //!
 //! A worker only receives `online` and `offline`, and Node.js receives none of these events.
@@ -17,6 +17,8 @@ use wasm_bindgen::JsCast as _;
 
 use crate::api::command::Command;
 use crate::api::context::NodeContext;
+use crate::api::lifetime::Connections;
+use crate::quic::phrases::NODE_DROPPED;
 
 /// The global variable that emits each event, the event's type, and its meaning.
 const EVENTS: [(&str, &str, Power); 6] = [
@@ -34,11 +36,13 @@ const EVENT_QUEUE: usize = 16;
 pub(super) fn follow(node: &NodeContext) {
     let shared = Arc::clone(&node.dialer.shared);
     let commands = node.dialer.commands.clone();
+    let connections = Arc::clone(&node.dialer.connections);
     let cancel = node.cancel.clone();
 
     node.dialer.background.spawn("page lifecycle", async move {
         let (sender, mut events) = mpsc::channel(EVENT_QUEUE);
         let _listeners = EVENTS.map(|(target, name, power)| listen(target, name, power, sender.clone()));
+        let _unload = abort_on_unload(connections);
 
         // A node that the application has suspended stays suspended.
         let mut has_suspended = false;
@@ -52,6 +56,19 @@ pub(super) fn follow(node: &NodeContext) {
             let _ = commands.send(Command::Power(power)).await;
         }
     });
+}
+
+fn abort_on_unload(connections: Arc<Connections>) -> Option<Listener> {
+    let target = global("self").dyn_into().ok()?;
+
+    Some(Listener::new(&target, "pagehide", move |event| {
+        if property(&event, "persisted") == false {
+            // The first turn sends what the application has just written.
+            web::run_now();
+            connections.abort(NODE_DROPPED);
+            web::run_now();
+        }
+    }))
 }
 
 /// Returns `None` if this host does not have the target.
