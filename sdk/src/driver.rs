@@ -160,8 +160,10 @@ pub(crate) struct Driver {
     rooms: Vec<RoomWriter>,
     /// The next check of dropped rooms that wait for connections.
     rooms_due: Option<Instant>,
-    passes: mpsc::Sender<Option<Pass>>,
-    fetched: mpsc::Receiver<Option<Pass>>,
+    passes: mpsc::Sender<Result<Pass, String>>,
+    fetched: mpsc::Receiver<Result<Pass, String>>,
+    /// The error of the latest attempt to fetch a pass, if it failed.
+    pass_error: Option<String>,
     /// `None` once the router's mapping is being removed.
     portmap: Option<PortMap>,
     meet: Meet,
@@ -212,6 +214,7 @@ impl Driver {
             rooms: Vec::new(),
             rooms_due: None,
             passes,
+            pass_error: None,
             fetched,
             portmap: Some(portmap),
             meet,
@@ -291,7 +294,7 @@ impl Driver {
                 Some(unused) = self.parts.unused.recv() => self.idle.add(Instant::now(), &unused),
                 lease = self.leases.dropped() => self.end_lease(lease),
                 () = self.parts.shared.room_dropped.notified() => self.leave_dropped_rooms(),
-                Some(pass) = self.fetched.recv() => self.feed(Input::Pass(pass)),
+                Some(pass) = self.fetched.recv() => self.pass_fetched(pass),
                 mapped = mapped(&mut self.portmap) => {
                     self.feed(Input::Mapped { addrs: mapped.into_iter().collect() });
                 }

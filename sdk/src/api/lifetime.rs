@@ -43,7 +43,7 @@ use super::undelivered::Undelivered;
 use crate::quic::close_reason::{CloseReason, is_local};
 use crate::quic::datagrams::Datagrams;
 use crate::quic::datagrams::outgoing::Outgoing;
-use crate::quic::phrases::{NODE_DROPPED, NODE_LEAVES};
+use crate::quic::phrases::{DENIED, NODE_DROPPED, NODE_LEAVES, PATH_LOST};
 use crate::quic::streams::Streams;
 use crate::quic::{self, Delivery};
 
@@ -74,6 +74,7 @@ pub(crate) struct Connections {
     pub(crate) ending: CancellationToken,
     /// Canceled if the connections must close without lingering.
     pub(crate) aborting: CancellationToken,
+    is_pass_rejected: AtomicBool,
     end_reason: OnceLock<String>,
     undelivered: Mutex<VecDeque<Undelivered>>,
 }
@@ -95,6 +96,17 @@ impl Connections {
         self.end_reason.get_or_init(|| reason.to_owned());
         self.aborting.cancel();
         self.end(reason);
+    }
+
+    /// Records whether the server is rejecting this node's pass.
+    pub(crate) fn set_pass_rejected(&self, is_rejected: bool) {
+        self.is_pass_rejected.store(is_rejected, Relaxed);
+    }
+
+    /// Corrects the reason for a lost peer. Peers silently drop their paths to a node without a
+    /// valid pass, which looks like a network failure.
+    pub(super) fn cause_of_loss(&self, reason: &'static str) -> &'static str {
+        if reason == PATH_LOST && self.is_pass_rejected.load(Relaxed) { DENIED } else { reason }
     }
 
     /// Returns the reason the node is shutting down, or `None` if it is still running.

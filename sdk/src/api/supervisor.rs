@@ -54,7 +54,7 @@ impl Supervisor {
                 () = denied(permit.clone(), is_allowed) => End::Lost(DENIED),
                 never = outgoing.run() => match never {},
                 never = blocked_opens.warn_if_stuck(&identity.name, protocol) => match never {},
-                reason = lost => End::Lost(reason),
+                reason = lost => End::Lost(node.cause_of_loss(reason)),
                 end = self.linger_when_unused() => end,
             };
 

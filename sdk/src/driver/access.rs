@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use meetpoint_agent::{Input, RoomNews};
-use meetpoint_proto::MembershipCertificate;
-use meetpoint_proto::wire::MAX_ROOMS_PER_NODE;
+use meetpoint_proto::wire::{MAX_ROOMS_PER_NODE, Pass, Refusal};
+use meetpoint_proto::{Code, MembershipCertificate};
 use web_time::{Duration, Instant};
 
 use super::Driver;
@@ -27,10 +27,32 @@ impl Driver {
         self.tasks.on(&self.parts.quic.runtimes.application).spawn("pass", async move {
             tokio::select! {
                 // The agent asks for one pass at a time, so this fails only if the driver is gone.
-                fetched = pass::fetch(&backend, key) => drop(passes.try_send(fetched.ok())),
+                fetched = pass::fetch(&backend, key) => drop(passes.try_send(fetched)),
                 () = passes.closed() => {}
             }
         });
+    }
+
+    pub(super) fn pass_fetched(&mut self, fetched: Result<Pass, String>) {
+        self.pass_error = fetched.as_ref().err().cloned();
+        self.feed(Input::Pass(fetched.ok()));
+    }
+
+    /// Records that the server has rejected the pass, and adds why it has not been replaced.
+    pub(super) fn note_rejected_pass(&self, refusal: &mut Refusal) {
+        let problem = match refusal.code {
+            Code::PassExpired => "has expired",
+            Code::BadPass => "is no longer valid",
+            _ => return,
+        };
+
+        self.parts.connections.set_pass_rejected(true);
+        if let Some(error) = &self.pass_error {
+            refusal.hint = format!(
+                "the pass (JWT) {problem}, and fetching a new one from the application's backend failed \
+                 ({error}); the node will keep trying"
+            );
+        }
     }
 
     pub(super) fn set_membership(&self, membership: MembershipCertificate) {

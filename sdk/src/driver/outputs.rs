@@ -282,12 +282,13 @@ impl Driver {
         }
     }
 
-    fn publish(&mut self, event: meetpoint_agent::Event) {
+    fn publish(&mut self, mut event: meetpoint_agent::Event) {
         use meetpoint_agent::Event as AgentEvent;
-        match &event {
+        match &mut event {
             AgentEvent::Joined { .. } => {
                 // A new leader resumes the node without a new certificate.
                 self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
+                self.parts.connections.set_pass_rejected(false);
                 self.set_failure(None);
                 self.learn_servers();
                 let server = self.parts.servers.get(self.server).cloned();
@@ -298,6 +299,7 @@ impl Driver {
                 self.parts.shared.set_server(None, false);
                 self.parts.sources.set_has_server(false);
                 if let Some(refusal) = refusal {
+                    self.note_rejected_pass(refusal);
                     self.set_failure(Some(ConnectFailure::Refused(refusal.clone())));
                 }
             }
@@ -312,7 +314,7 @@ impl Driver {
             }
             AgentEvent::PeerLeft { id, silent } => {
                 self.outdate(id);
-                if !silent {
+                if !*silent {
                     self.parts.mux.paths().set_departure(id, Some(Departure::Left));
                 }
             }

@@ -3,14 +3,14 @@
 use std::future::ready;
 use std::time::Duration;
 
-use meetpoint::{Builder, Connection, Node};
+use meetpoint::{Builder, CloseReason, Connection, Event, Node};
 use meetpoint_test_support::binary::Server;
 use meetpoint_test_support::passes::{HOUR, sign};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use super::serve;
-use crate::common::nodes::{connect, echo, soon, user};
+use super::{SHORT_LIFETIME, serve};
+use crate::common::nodes::{connect, echo, expect_event, soon, user};
 
 const FIRST_LIFETIME: Duration = Duration::from_secs(20);
 
@@ -60,4 +60,38 @@ async fn a_pass_expires_after_a_restart_unless_it_was_renewed() {
     peers.bob.add_server(server.url()).await;
 
     peers.expect_only_the_expired_one_to_close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_new_pass_reports_the_actual_causes() {
+    let (data, mut server) = serve();
+    let (is_up, backend) = watch::channel(());
+    let alice = user(&server, "alice").start().await.expect("it joins");
+    let bob = user(&server, "bob").path_loss_timeout(SHORT_LIFETIME).pass(move |key| {
+        ready(if is_up.is_closed() { Err("status 503") } else { Ok(sign(key, "bob", SHORT_LIFETIME)) })
+    });
+    let bob = bob.start().await.expect("it joins");
+    let mut events = bob.events();
+    let [to_alice, _to_bob] = connect(&bob, &alice).await;
+
+    // The pass expires while the server is down, so the server cannot close Bob's connections.
+    drop(backend);
+    server.process.terminate().expect("a clean exit");
+    sleep(SHORT_LIFETIME).await;
+    let server = Server::on_loopback(data.path(), &[]);
+
+    bob.add_server(server.url()).await;
+    expect_event(&mut events, |event| {
+        matches!(event, Event::Disconnected { refusal: Some(refusal), .. } if refusal.hint.contains("status 503"))
+    })
+    .await;
+
+    alice.add_server(server.url()).await;
+    let sending = async {
+        while to_alice.send_datagram(vec![0].into()).is_ok() {
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    timeout(4 * FIRST_LIFETIME, sending).await.expect("it closes");
+    assert_eq!(to_alice.reason(), Some(CloseReason::AccessRevoked));
 }
