@@ -468,7 +468,9 @@ impl Control {
             }
             // The server has been silent for too long.
             State::Member(presence) if presence.lost_at() <= now => {
-                return self.handle_disconnect(env, now, Some(Refusal::new(Code::TooSlow)));
+                let hint = "the server stopped responding, or the network is down; the node will reconnect";
+                let refusal = Refusal { hint: hint.to_owned(), ..Refusal::new(Code::TooSlow) };
+                return self.handle_disconnect(env, now, Some(refusal));
             }
             // A pong is overdue.
             State::Member(presence)

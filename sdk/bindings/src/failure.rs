@@ -226,6 +226,10 @@ impl From<SendDatagramError> for Failure {
     fn from(error: SendDatagramError) -> Self {
         match error {
             SendDatagramError::ConnectionLost(error) => error.into(),
+            SendDatagramError::TooLarge => Self::new(
+                Kind::Argument,
+                "datagram too large; split it at the connection's maximum datagram size, or use a stream",
+            ),
             error => Self::new(Kind::Argument, error),
         }
     }
