@@ -1,17 +1,15 @@
 //! Exports the session from the WebAssembly module.
 
-use std::hint::black_box;
 use std::panic;
 
 use js_sys::{Function, Uint8Array};
 use meetpoint_io::web::{self, Local, WebSocket};
-use ring::digest::{SHA256, digest};
-use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use wasm_bindgen::prelude::*;
 
 use crate::session::{self, Response};
 
 mod console;
+pub mod warm_up;
 
 /// Implements `Session` in `ts/bridge.ts`.
 #[wasm_bindgen]
@@ -56,26 +54,6 @@ impl Session {
     /// Drops an object.
     pub fn release(&mut self, handle: f64) {
         web::enter(|| self.0.release(handle as u64));
-    }
-}
-
-/// Returns whether tasks are waiting to run.
-#[wasm_bindgen(js_name = isBusy)]
-pub fn is_busy() -> bool {
-    web::is_turn_pending()
-}
-
-/// Runs the cryptography of a handshake, so that the browser optimizes it before it is needed.
-#[wasm_bindgen(js_name = warmUp)]
-pub fn warm_up() {
-    const MESSAGE: [u8; 32] = [0; 32];
-    const ROUNDS: usize = 2;
-
-    let Ok(key) = Ed25519KeyPair::from_seed_unchecked(&MESSAGE) else { return };
-    let verifier = UnparsedPublicKey::new(&ED25519, key.public_key());
-    for _ in 0..ROUNDS {
-        let _ = black_box(verifier.verify(&MESSAGE, key.sign(&MESSAGE).as_ref()));
-        black_box(digest(&SHA256, &[0; 8192]));
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use js_sys::{ArrayBuffer, Uint8Array};
@@ -14,6 +15,7 @@ use meetpoint_agent::data_channel::{
     DataChannelEnd, DataChannelEvent, DataChannelId, DataChannelSetup, Description, IceCandidate,
     MAX_CANDIDATES,
 };
+use meetpoint_io::time::sleep;
 use meetpoint_io::web::{self, Listener, property};
 use parking_lot::Mutex;
 use quinn::udp::RecvMeta;
@@ -36,13 +38,16 @@ const MAX_BUFFERED_BYTES: u32 = 256 << 10;
 const MAX_REMOTE_CANDIDATES: usize = 4 * MAX_CANDIDATES;
 /// The capacity of a channel's queue of negotiation steps. There is about one per candidate.
 const MAX_QUEUED_STEPS: usize = 64;
+/// Creating a connection keeps the browser busy, so the first relayed packets are sent before that.
+/// The offer has to wait for the relayed path anyway.
+const OFFER_DELAY: Duration = Duration::from_millis(15);
 
 /// The open and connecting channels of a page.
 #[derive(Default)]
 pub(crate) struct DataChannels(Mutex<BTreeMap<DataChannelId, Entry>>);
 
 struct Entry {
-    rtc: Rtc,
+    rtc: Option<Rtc>,
     steps: mpsc::Sender<Step>,
     closed: CancellationToken,
     remote_addr: Option<SocketAddr>,
@@ -61,37 +66,37 @@ impl DataChannels {
     }
 
     /// Creates a channel, and returns a future that runs until the channel closes.
-    #[allow(clippy::needless_pass_by_value, reason = "all platforms have the same signature")]
     pub(crate) fn open(&self, mux: &Arc<Mux>, setup: DataChannelSetup, link: Link) -> BoxFuture<'static, ()> {
-        let has_room = self.0.lock().len() < MAX_CHANNELS;
-        let created = if has_room { Rtc::new(&setup.stun_servers) } else { Err("too many channels".into()) };
-        let rtc = match created {
-            Ok(rtc) => rtc,
-            Err(error) => {
-                log_failure(&error);
-                return Box::pin(async {});
-            }
-        };
+        if self.0.lock().len() >= MAX_CHANNELS {
+            log_failure(&"too many channels".into());
+            return Box::pin(async {});
+        }
 
         let (steps, queued) = mpsc::channel(MAX_QUEUED_STEPS);
         let closed = CancellationToken::new();
-        let opened = Arc::new(Notify::new());
-        let mut negotiation = Negotiation {
-            rtc: rtc.clone(),
-            mux: Arc::clone(mux),
-            link: link.clone(),
-            is_offerer: setup.is_offerer,
-            local: None,
-            remote_candidates: None,
-            steps: steps.clone(),
-            pair_changes: None,
-        };
-        let listeners = negotiation.listen(&opened, &closed);
-
-        let entry = Entry { rtc, steps, closed: closed.clone(), remote_addr: None };
+        let entry = Entry { rtc: None, steps: steps.clone(), closed: closed.clone(), remote_addr: None };
         self.0.lock().insert(link.id, entry);
 
+        let mux = Arc::clone(mux);
         Box::pin(web::local(async move {
+            if setup.is_offerer {
+                sleep(OFFER_DELAY).await;
+            }
+            let Some(rtc) = mux.data_channels.create_connection(link.id, &setup) else { return };
+
+            let mut negotiation = Negotiation {
+                rtc,
+                mux,
+                link: link.clone(),
+                is_offerer: setup.is_offerer,
+                local: None,
+                remote_candidates: None,
+                steps,
+                pair_changes: None,
+            };
+            let opened = Arc::new(Notify::new());
+            let _listeners = negotiation.listen(&opened, &closed);
+
             // This must not wait for a step of the negotiation, such as a query for statistics.
             let report_open = async {
                 opened.notified().await;
@@ -104,8 +109,16 @@ impl DataChannels {
                 () = report_open => {}
                 Err(error) = negotiation.run(queued) => log_failure(&error),
             }
-            drop(listeners);
         }))
+    }
+
+    /// Returns `None` if the browser fails, or if the channel has been closed in the meantime.
+    fn create_connection(&self, id: DataChannelId, setup: &DataChannelSetup) -> Option<Rtc> {
+        let mut channels = self.0.lock();
+        let entry = channels.get_mut(&id)?;
+
+        entry.rtc = Rtc::new(&setup.stun_servers).inspect_err(log_failure).ok();
+        entry.rtc.clone()
     }
 
     /// Applies the peer's description, or adds its new candidates.
@@ -120,9 +133,10 @@ impl DataChannels {
     /// Sends each segment of `contents` as one message.
     pub(crate) fn send(&self, mux: &Mux, id: DataChannelId, contents: &[u8], segment_len: usize) {
         let channels = self.0.lock();
-        let Some(entry) = channels.get(&id) else { return count(&mux.counters.no_path, 1) };
+        let Some(Entry { rtc: Some(Rtc { channel, .. }), closed, .. }) = channels.get(&id) else {
+            return count(&mux.counters.no_path, 1);
+        };
 
-        let channel = &entry.rtc.channel;
         for packet in contents.chunks(segment_len) {
             if channel.buffered_amount() > MAX_BUFFERED_BYTES {
                 count(&mux.counters.send_failed, 1);
@@ -130,7 +144,7 @@ impl DataChannels {
                 count(&mux.counters.send_failed, 1);
                 // The browser only reports a closure after the peer has confirmed it.
                 if channel.is_closing() {
-                    return entry.closed.cancel();
+                    return closed.cancel();
                 }
             }
         }
@@ -170,7 +184,9 @@ impl fmt::Debug for DataChannels {
 impl Drop for Entry {
     fn drop(&mut self) {
         self.closed.cancel();
-        self.rtc.connection.close();
+        if let Some(rtc) = &self.rtc {
+            rtc.connection.close();
+        }
     }
 }
 
