@@ -136,24 +136,42 @@ fn an_early_answer_arrives_in_every_proxy_mode() {
     });
     let _home = cluster.up("home", &["--offer", &format!("web={port}")]);
     let (_proxy, by) = proxy(&cluster);
-    let upload = tempfile::NamedTempFile::new().expect("a file");
-    upload.as_file().set_len(3_000_000).expect("a length");
-    let data = format!("@{}", upload.path().display());
-    for (way, host) in [
-        (&["-x", "socks5h://"][..], "home.meet"),
-        (&["-x", "http://"], "home.MEET"),
-        (&["-p", "-x", "http://"], "home.meet.internal."),
+
+    // curl is unsuitable here: if a write sees the reset, it exits without reading the response.
+    let socks = [&b"\x05\x01\x00\x05\x01\x00\x03\x09home.meet"[..], &port.to_be_bytes()].concat();
+    let connect = format!("CONNECT home.meet.internal.:{port} HTTP/1.1\r\n\r\n");
+    let body = vec![0; 3_000_000];
+    for (mode, handshake, target) in [
+        ("SOCKS5", &socks[..], "/"),
+        ("HTTP", b"", &format!("http://home.MEET:{port}/")),
+        ("CONNECT", connect.as_bytes(), "/"),
     ] {
+        let head = format!("POST {target} HTTP/1.1\r\nHost: home\r\nContent-Length: {}\r\n\r\n", body.len());
+        let request = [handshake, head.as_bytes(), &body].concat();
+
         for attempt in 0..5 {
-            let (flags, scheme) = way.split_at(way.len() - 1);
-            let mut curl = Command::new("curl");
-            curl.args(["-sS", "-w", "%{http_code}", "-H", "Expect:", "--data-binary", &data]).args(flags);
-            let output =
-                curl.arg(format!("{}{by}", scheme[0])).arg(format!("http://{host}:{port}/")).output();
-            let output = output.expect("curl runs");
-            assert_eq!(String::from_utf8_lossy(&output.stdout), "large413", "{way:?}, {attempt}: {output:?}");
+            let response = upload_until_rejected(by, &request);
+            let is_complete = response.contains("HTTP/1.1 413") && response.ends_with("\r\n\r\nlarge");
+            assert!(is_complete, "{mode}, attempt {attempt}: {response:?}");
         }
     }
+}
+
+/// Returns everything that arrives until the body `large` is complete or the connection closes.
+fn upload_until_rejected(proxy: SocketAddr, request: &[u8]) -> String {
+    let mut stream = TcpStream::connect(proxy).expect("the proxy listens");
+    stream.set_read_timeout(Some(STEP_TIMEOUT)).expect("a valid timeout");
+    // The write fails if the reset arrives before the upload is complete.
+    let _ = stream.write_all(request);
+
+    let mut response = Vec::new();
+    let mut buffer = [0; 1024];
+    while !response.ends_with(b"large")
+        && let Ok(len @ 1..) = stream.read(&mut buffer)
+    {
+        response.extend_from_slice(&buffer[..len]);
+    }
+    String::from_utf8_lossy(&response).into_owned()
 }
 
 /// RFC 1928, section 6.
