@@ -1,6 +1,7 @@
 //! A speed test between two nodes, which can also be web pages or Node.js programs.
 //!
-//! Set `MEETPOINT_RENDEZVOUS` to the server's URL and `MEETPOINT_JOIN_TOKEN` to a join token, then run:
+//! Set `MEETPOINT_RENDEZVOUS` to the server's URL and `MEETPOINT_JOIN_TOKEN` to a join token, then
+//! run:
 //!
 //! ```text
 //! cargo run --release --features browsers --example speed -- serve
@@ -24,7 +25,8 @@ const USAGE: &str = "usage: speed serve | speed download SECONDS | speed echo PE
 const ECHO: u8 = b'e';
 /// The server sends zeros until the stream is closed.
 const DOWNLOAD: u8 = b'd';
-/// The server discards all following bytes, and reports their total each second as a big-endian `u64`.
+/// The server discards all following bytes, and reports their total each second as a big-endian
+/// `u64`.
 const UPLOAD: u8 = b'u';
 
 const BUFFER_BYTES: usize = 64 * 1024;

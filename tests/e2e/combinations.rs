@@ -1,4 +1,5 @@
-//! Checks the guarantees G1 to G6 in combinations of a node kind, a deployment, a network and events.
+//! Checks the guarantees G1 to G6 in combinations of a node kind, a deployment, a network and
+//! events.
 //!
 //! Each case builds a NAT lab with real processes ([`world`]). It keeps an idle node, an idle
 //! connection and a busy connection in the node network, and plays its events one after the other

@@ -21,7 +21,8 @@ pub(crate) enum OriginsCommand {
     List,
     /// Allow a website's pages to join.
     Add {
-        /// Origins such as `https://app.example.org`, `https://*.example.org` or `http://localhost:*`.
+        /// Origins such as `https://app.example.org`, `https://*.example.org` or
+        /// `http://localhost:*`.
         #[arg(required = true, value_name = "ORIGIN")]
         origins: Vec<OriginPattern>,
     },

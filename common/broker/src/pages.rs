@@ -1,4 +1,5 @@
-//! Admits *pages*, which are nodes that run in a web browser, and connects them in private clusters.
+//! Admits *pages*, which are nodes that run in a web browser, and connects them in private
+//! clusters.
 //!
 //! Any website can open a WebSocket from its visitor's browser, so a connection with an `Origin`
 //! header may only join a cluster that allows this origin. Other clients can forge the header. The

@@ -136,8 +136,8 @@ pub const PEERS_PER_MESSAGE: usize = 100;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum ClientMessage {
-    /// Reports the `Origin` header of a browser. The server that accepts the connection inserts this
-    /// before the node's own messages, and only the first one counts.
+    /// Reports the `Origin` header of a browser. The server that accepts the connection inserts
+    /// this before the node's own messages, and only the first one counts.
     Origin {
         /// The value of the header.
         origin: String,

@@ -1,7 +1,7 @@
 //! Converts events and peers to JSON.
 //!
-//! Times are in seconds. The field `class_` ends with an underscore, because `class` is a keyword in
-//! other languages.
+//! Times are in seconds. The field `class_` ends with an underscore, because `class` is a keyword
+//! in other languages.
 
 use meetpoint::{Event, Peer, Refusal};
 use serde_json::{Value, json};

@@ -89,7 +89,8 @@ impl Session {
         self.runtime.spawn(self.inner.close());
     }
 
-    /// Blocks until this session's nodes have left. The main thread also waits for those of workers.
+    /// Blocks until this session's nodes have left. The main thread also waits for those of
+    /// workers.
     #[napi(catch_unwind)]
     pub fn exit(&mut self, is_main_thread: bool) {
         self.runtime.block_on(self.inner.close());

@@ -1,7 +1,7 @@
 // The entry point for development servers.
 //
-// Vite's development server moves the JavaScript files of a dependency into a cache directory, where
-// relative URLs no longer work. This entry point therefore imports the module as Base64 text.
+// Vite's development server moves the JavaScript files of a dependency into a cache directory,
+// where relative URLs no longer work. This entry point therefore imports the module as Base64 text.
 
 import { setLoader } from "./load.js";
 import { loadWasm } from "./wasm.js";

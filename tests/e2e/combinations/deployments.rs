@@ -24,7 +24,8 @@ pub(crate) const CONFIG_FILE: &str = "server.toml";
 
 pub(crate) const DATA_DIRECTORY: &str = "meetpoint-data";
 
-/// If the servers get this variable, the reverse proxy uses the same file. It also contains the key.
+/// If the servers get this variable, the reverse proxy uses the same file. It also contains the
+/// key.
 pub(crate) const CERTIFICATE_VARIABLE: &str = "MEETPOINT_TLS_CERT";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -184,7 +184,8 @@ impl<'a> Fault<'a> {
             _ => {}
         }
 
-        // A seed continues to relay without its home server, but a page only reaches it via that server.
+        // A seed continues to relay without its home server, but a page only reaches it via that
+        // server.
         let has_other_relay =
             self.is_of(Role::Server) && deployment.count(Role::Seed) > 0 && self.world.case.browser.is_none();
         if deployment.count(self.victim().role) > 1 {

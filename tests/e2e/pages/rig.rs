@@ -46,7 +46,8 @@ impl Rig {
         )
     }
 
-    /// Starts a server in the office. Its cluster is private, and has no relay and no allowed origins.
+    /// Starts a server in the office. Its cluster is private, and has no relay and no allowed
+    /// origins.
     pub(super) fn private(mut lab: Lab) -> Self {
         let mut office = Site::new(&mut lab);
         let host = lab.host_behind(&mut office.gateway).expect("a host");

@@ -183,7 +183,8 @@ impl EventLoop {
     /// Makes sure that a turn runs by `deadline`. Without a deadline, Node.js is free to exit.
     fn set_alarm(&self, deadline: Option<Instant>) {
         if let Some((at, handle)) = self.alarm.take() {
-            // Most deadlines are postponed many times, so an early turn is cheaper than a new timer.
+            // Most deadlines are postponed many times, so an early turn is cheaper than a new
+            // timer.
             if deadline.is_some_and(|deadline| at <= deadline) {
                 return self.alarm.set(Some((at, handle)));
             }

@@ -13,7 +13,8 @@ pub const MEMBER_RELAY_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 /// name for a seed.
 pub const MEMBER_RELAY_NAME: &str = "@members";
 
-/// The start of the query with which a page requests an *early challenge*. The cluster's name follows.
+/// The start of the query with which a page requests an *early challenge*. The cluster's name
+/// follows.
 ///
 /// The server then sends its challenge as soon as the WebSocket opens, which saves a round trip. A
 /// server that ignores the query responds to `hello` as usual.

@@ -103,7 +103,8 @@ impl Sites {
         });
 
         if is_page {
-            // A page cannot reach other servers, and its traffic to a seed passes through its own server.
+            // A page cannot reach other servers, and its traffic to a seed passes through its own
+            // server.
             small::sort_by_key(&mut sites.relays, |relay| relay.access.seed.is_some());
         } else if let Some(credential) = credential {
             let replicas = list

@@ -213,7 +213,8 @@ impl Handshake {
             return Err(Refusal::new(Code::ClusterTypeMismatch).detail(detail));
         }
 
-        // A page's challenge does not wait for `hello`, so `welcome` is the server's first response.
+        // A page's challenge does not wait for `hello`, so `welcome` is the server's first
+        // response.
         let round_trip = if env.is_page {
             now.saturating_duration_since(self.started_at + *round_trip)
         } else {

@@ -17,7 +17,8 @@ use crate::util::clock::UnixMs;
 
 /// The highest `max_nodes` of a cluster: about 200 MB of registry.
 const MAX_NODES: u32 = 1_000_000;
-/// The maximum number of stored origins per cluster. Each joining page is compared with all of them.
+/// The maximum number of stored origins per cluster. Each joining page is compared with all of
+/// them.
 const MAX_ORIGINS: usize = 64;
 
 /// A cluster served by this server.

@@ -86,7 +86,8 @@ impl<'a> Rig<'a> {
         command
     }
 
-    /// Returns a command that runs a script in Node.js, in a project with the package and `page.mjs`.
+    /// Returns a command that runs a script in Node.js, in a project with the package and
+    /// `page.mjs`.
     pub(super) fn node(&self, script: &str) -> io::Result<Command> {
         let project = self.home.folder.path();
         fs::create_dir(project.join("node_modules"))?;
