@@ -20,6 +20,9 @@ export async function loadWasm(source: Source, log?: string): Promise<Loaded> {
 async function precompile(exports: WebAssembly.Exports): Promise<void> {
   await idle();
   warmUp();
+  // The browser also initializes Web Streams on their first use.
+  new ReadableStream().getReader();
+  new WritableStream().getWriter();
 
   for (let index = 0; ; index++) {
     const batch = exports[`precompile${index}`];

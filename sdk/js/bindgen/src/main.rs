@@ -24,7 +24,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .remove_producers_section(true)
         .generate_output()?;
 
-    precompile::add_exports(output.wasm_mut());
+    precompile::add_exports(output.wasm_mut())?;
     output.emit(directory)?;
     Ok(())
 }

@@ -45,14 +45,17 @@ const ORDER: &[&str] = &[
     "meetpoint",
 ];
 
-/// Parts of the names of functions that are plentiful, but rarely needed during startup.
+/// Parts of the names of small and plentiful functions. Startup only needs some of them, so they
+/// are compiled after all others.
+const DEFERRED: &[&str] = &["::drop_", "::btree::remove::", ">::fmt::"];
+
+/// Parts of the names of functions that are rarely needed during startup.
 const SKIPPED: &[&str] = &[
-    ">::fmt::",
-    "::drop_",
     "::btree::node::",
-    "::btree::remove::",
     "::sort::",
+    "::ech::",
     "::tls12::",
+    "::lease::",
     "::leases::",
     "::meet::",
     "::nat::",
@@ -68,10 +71,15 @@ const BATCH_INSTRUCTIONS: u64 = 4000;
 const MAX_BATCHES: usize = 300;
 
 /// Adds the `precompile` exports to a module that still has its demangled function names.
-pub(crate) fn add_exports(module: &mut Module) {
+pub(crate) fn add_exports(module: &mut Module) -> Result<(), &'static str> {
+    let batches = batches(module);
+    if batches.is_empty() {
+        return Err("the module has no function names; build it without stripping its symbols");
+    }
+
     let flag = module.globals.add_local(ValType::I32, true, false, ConstExpr::Value(Value::I32(0)));
 
-    for (index, batch) in batches(module).into_iter().take(MAX_BATCHES).enumerate() {
+    for (index, batch) in batches.into_iter().take(MAX_BATCHES).enumerate() {
         let mut builder = FunctionBuilder::new(&mut module.types, &[], &[]);
         let mut body = builder.func_body();
 
@@ -84,6 +92,8 @@ pub(crate) fn add_exports(module: &mut Module) {
         let export = builder.finish(Vec::new(), &mut module.funcs);
         module.exports.add(&format!("precompile{index}"), export);
     }
+
+    Ok(())
 }
 
 /// Makes `function` return immediately if `flag` is set, and appends a call of it to `caller`.
@@ -136,7 +146,9 @@ fn batches(module: &Module) -> Vec<Vec<FunctionId>> {
         if SKIPPED.iter().any(|part| name.contains(part)) {
             continue;
         }
-        match ORDER.iter().position(|part| name.contains(part)) {
+
+        let position = |parts: &[&str]| parts.iter().position(|part| name.contains(part));
+        match position(DEFERRED).map(|index| ORDER.len() + index).or_else(|| position(ORDER)) {
             Some(rank) => matched.push((rank, id)),
             None => _ = unmatched.insert(id),
         }
