@@ -56,8 +56,8 @@ const PAGE_SUBSET: [&str; 7] = [
     "firefox:nginx/proxy/stop-nginx-2s",
 ];
 
-/// Random sequences that have found a bug. [`pairwise`] plays them too.
-const REGRESSIONS: [&str; 10] = [
+/// Cases that have found a bug. [`pairwise`] plays them too.
+const REGRESSIONS: [&str; 11] = [
     // An allocation that was abandoned during the outage blocked the node's socket at the relay.
     "public/symmetric/cut-server-37s",
     // The path stayed on its standby relay, and the control connection resumed in only one direction.
@@ -76,6 +76,8 @@ const REGRESSIONS: [&str; 10] = [
     "two-seeds/port-443/cut-node-4s+reload-server+drain-server-4s",
     // The backoff from the first outage delayed the recovery from the second.
     "two-seeds/nat/drain-server-59s+cut-seed-16s",
+    // The browser delayed new WebSockets, because many had failed during the outage.
+    "firefox:nginx/no-udp/kill-server-70s",
 ];
 
 /// Added to each time bound in the default run, which must also pass on slow and shared machines.

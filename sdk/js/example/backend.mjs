@@ -31,7 +31,7 @@ export function backend(server, packageDirectory) {
   const policy = [
     "default-src 'self'",
     "script-src 'self' 'wasm-unsafe-eval'",
-    `connect-src 'self' ws://${server} blob:`,
+    `connect-src 'self' ws://${server} http://${server} blob:`,
     'img-src blob: data:',
   ];
 

@@ -6,6 +6,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use meetpoint_test_support::browser::Browser;
+
 use super::deployments::{Role, SETUP_TIMEOUT};
 use super::events::{Action, Fault, RELOADED_SETTING, Remains, change_config};
 use super::program::{Program, sleep_until, wait_for};
@@ -13,6 +15,12 @@ use super::world::{Route, World, echo_through};
 
 /// G3: data flows again within this time of a usable path existing.
 const FLOW_BOUND: Duration = Duration::from_secs(5);
+
+/// G3: Chromium delays new WebSockets by up to this time after many attempts have timed out.
+const CHROMIUM_DELAY: Duration = Duration::from_secs(5);
+
+/// A silent outage of this many seconds can cause [`CHROMIUM_DELAY`].
+const LONG_OUTAGE_SECONDS: u64 = 20;
 
 /// G3: an idle node is reachable through another server within this time of a stop or a crash.
 const IDLE_NODE_BOUND: Duration = Duration::from_secs(15);
@@ -130,22 +138,30 @@ pub(crate) mod g2 {
 pub(crate) mod g3 {
     use super::*;
 
+    fn flow_bound(world: &World) -> Duration {
+        let has_long_silence = world.case.events.iter().any(|event| {
+            matches!(event.action, Action::PowerOff | Action::Cut) && event.seconds >= LONG_OUTAGE_SECONDS
+        });
+        let is_delayed = has_long_silence && world.case.browser == Some(Browser::Chromium);
+        if is_delayed { FLOW_BOUND + CHROMIUM_DELAY } else { FLOW_BOUND }
+    }
+
     /// Checks the time from `usable_since` until shortly after `recovered`, because the return of a
     /// component must not interrupt the connection either.
     pub(crate) fn busy_connection_flows(world: &World, usable_since: Instant, recovered: Instant) {
         let busy = &world.busy;
-        let deadline = Bound::new(world, recovered, FLOW_BOUND).deadline();
+        let deadline = Bound::new(world, recovered, flow_bound(world)).deadline();
         wait_for(deadline, || busy.has_echo_since(recovered + FLOW_BOUND) || busy.failure().is_some());
 
         if busy.failure().is_none() {
             let silence = busy.longest_silence(usable_since);
-            Bound::new(world, usable_since, FLOW_BOUND)
+            Bound::new(world, usable_since, flow_bound(world))
                 .judge("G3: the busy connection's longest silence ends", Ok(usable_since + silence));
         }
     }
 
     pub(crate) fn idle_connection_responds(world: &World, since: Instant) {
-        let bound = Bound::new(world, since, FLOW_BOUND);
+        let bound = Bound::new(world, since, flow_bound(world));
         let echo = world.idle.probe(bound.deadline());
         if world.idle.failure().is_none() {
             bound.judge("G3: the idle connection responds", echo.ok_or_else(|| "no echo".to_owned()));

@@ -10,6 +10,7 @@ use super::url::ServerUrl;
 
 mod error;
 mod options;
+mod outage;
 
 use error::CONTROL_PATH;
 pub use error::{OpenError, OpenStage};
@@ -32,13 +33,23 @@ pub(super) async fn open_websocket(
         return Err(forbidden(reason.to_owned()));
     }
 
+    if outage::is_ongoing(server).await {
+        return Err(OpenError::Upgrade { server: server.clone(), hint: likely_causes(server) });
+    }
+
     let scheme = if server.tls { "wss" } else { "ws" };
     let url = format!("{scheme}://{}{CONTROL_PATH}{query}", server.authority());
     let socket = WebSocket::connect(&url, protocols).map_err(forbidden)?;
 
     let hint = match timeout(OPEN_TIMEOUT, socket.opened()).await {
-        Ok(true) => return Ok(socket),
-        Ok(false) => likely_causes(server),
+        Ok(true) => {
+            outage::record_success(server);
+            return Ok(socket);
+        }
+        Ok(false) => {
+            outage::record_failure(server);
+            likely_causes(server)
+        }
         Err(_) => format!("timed out after {OPEN_TIMEOUT:?}; {}", likely_causes(server)),
     };
     Err(OpenError::Upgrade { server: server.clone(), hint })

@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::header::ACCESS_CONTROL_ALLOW_ORIGIN;
+use axum::response::IntoResponse;
 use meetpoint_proto::stun;
 use serde::Serialize;
 use tokio::net::UdpSocket;
@@ -75,8 +77,9 @@ pub(crate) struct Ready {
 ///
 /// This liveness probe succeeds as long as the process is able to respond.
 #[utoipa::path(get, path = "/healthz", tag = "health", responses((status = OK, body = Health, description = "The process is alive")))]
-pub(crate) async fn healthz() -> Json<Health> {
-    Json(Health { status: "ok" })
+pub(crate) async fn healthz() -> impl IntoResponse {
+    // Web pages poll this endpoint to detect the end of an outage.
+    ([(ACCESS_CONTROL_ALLOW_ORIGIN, "*")], Json(Health { status: "ok" }))
 }
 
 /// Check whether the server is ready
