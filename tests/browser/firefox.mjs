@@ -69,7 +69,8 @@ async function launch({ profile, authorities, proxy, proxyExceptions, usesMdns }
     'network.proxy.http_port': Number(proxy.port),
     'network.proxy.ssl': proxy.hostname,
     'network.proxy.ssl_port': Number(proxy.port),
-    'network.proxy.no_proxies_on': proxyExceptions.join(','),
+    // Firefox ignores an IPv6 prefix without brackets.
+    'network.proxy.no_proxies_on': proxyExceptions.map((host) => host.replace(/^.*::/, '[$&]')).join(','),
   });
   const lines = preferences.map(([name, value]) => `user_pref("${name}", ${JSON.stringify(value)});\n`);
   writeFileSync(join(profile, 'user.js'), lines.join(''));
