@@ -74,6 +74,11 @@ fn each_page_renders_in_light_and_dark_on_desktop_and_phone() {
             for (name, route) in routes {
                 let what = format!("{name}-{device}-{theme}");
                 show(&mut page, route);
+                // The audit page requests its entries after it has been drawn.
+                if route == "audit" {
+                    page.until("document.querySelector('table')?.ariaRowCount === '501'");
+                }
+
                 check_width(&mut page, &what);
                 check_access(&mut page, &what);
                 let grid = picture(&mut page, &what, theme);
