@@ -90,12 +90,18 @@ impl Meter {
 #[derive(Debug, Default)]
 pub(crate) struct Account {
     empty_ns: AtomicU64,
+    /// The latest time that any shard has passed in. A shard reads the clock once per batch. If it
+    /// is then preempted, the other shards' charges lie in its future and look like a full bucket.
+    latest_ns: AtomicU64,
 }
 
 impl Account {
     pub(crate) fn take(&self, meter: Meter, now_ns: u64, bytes: u64) -> bool {
-        let next = |empty_ns| meter.next(empty_ns, now_ns, bytes);
-        self.empty_ns.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+        self.latest_ns.fetch_max(now_ns, Ordering::Relaxed);
+
+        // With these orderings, a shard that sees a charge also sees the time of that charge.
+        let next = |empty_ns| meter.next(empty_ns, self.latest_ns.load(Ordering::Relaxed), bytes);
+        self.empty_ns.try_update(Ordering::Release, Ordering::Acquire, next).is_ok()
     }
 
     /// True if the whole burst is available again.
@@ -189,6 +195,16 @@ mod tests {
         check(12_500_000, 2_500_000, 1200, 2083);
         check(1 << 40, u64::MAX, u64::from(u32::MAX), 1);
         check(7, 1000, 1001, 0);
+    }
+
+    #[test]
+    fn a_shard_with_an_outdated_time_can_use_the_rest_of_the_burst() {
+        let meter = Meter::new(ByteRate::new(5000, 1000));
+        let account = Account::default();
+        assert!(account.take(meter, 2 * meter.burst_ns, 100));
+
+        assert!(account.take(meter, 0, 900));
+        assert!(!account.take(meter, 0, 1));
     }
 
     #[test]
