@@ -35,6 +35,7 @@ mod data_channels;
 mod example;
 mod joining;
 mod lifecycle;
+mod outages;
 mod package;
 mod paths;
 mod rig;

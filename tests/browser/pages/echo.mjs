@@ -26,6 +26,20 @@ export const memories = [];
 /** Every WebSocket that the SDK has created. @type {WebSocket[]} */
 export const sockets = [];
 
+/** Whether each finished request for `/healthz` has succeeded. @type {boolean[]} */
+export const polls = [];
+
+globalThis.fetch = new Proxy(fetch, {
+  apply(send, _, args) {
+    /** @type {Promise<Response>} */
+    const response = Reflect.apply(send, globalThis, args);
+    if (String(args[0]).endsWith('/healthz')) {
+      response.then(({ ok }) => polls.push(ok), () => polls.push(false));
+    }
+    return response;
+  },
+});
+
 globalThis.WebSocket = new Proxy(WebSocket, {
   construct(target, args) {
     const socket = Reflect.construct(target, args);
