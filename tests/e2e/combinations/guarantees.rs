@@ -286,7 +286,7 @@ pub(crate) mod g6 {
     }
 
     /// Waits for a restarted component. Returns the time from which its paths count as usable.
-    pub(crate) fn component_returns(world: &World, fault: &Fault) -> Instant {
+    pub(crate) fn component_returns(world: &World, fault: &Fault, remains: Remains) -> Instant {
         if matches!(
             fault.event.action,
             Action::Stop | Action::Kill | Action::PowerOff | Action::Drain | Action::Remove
@@ -294,6 +294,14 @@ pub(crate) mod g6 {
             let component = fault.victim();
             Bound::new(world, Instant::now(), EVENTUAL_BOUND)
                 .expect(&format!("G6: {} is ready", component.program.name), || component.is_ready());
+        }
+
+        // A relayed page has no path until the server has reconnected to a seed.
+        if fault.event.action == Action::Readdress && fault.is_of(Role::Server) && remains == Remains::Nothing
+        {
+            let log = || fault.victim().program.log_since(fault.log_offset);
+            Bound::new(world, fault.began, FLOW_BOUND)
+                .expect("G6: the server reconnects to a seed", || log().contains("link to seed established"));
         }
         Instant::now()
     }

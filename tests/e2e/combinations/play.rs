@@ -63,7 +63,7 @@ fn play_event(world: &World, event: Event, turn: usize, is_direct: bool) -> bool
         sleep_until(until);
 
         fault.end();
-        g6::component_returns(world, &fault)
+        g6::component_returns(world, &fault, remains)
     });
 
     thread::scope(|scope| {
