@@ -256,6 +256,16 @@ pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DecodeError>
     serde_json::from_slice(bytes).map_err(|error| DecodeError::Malformed(error.to_string()))
 }
 
+/// Like [`decode`], for an introducer's message.
+///
+/// This function is not generic, so the calling crate does not get its own copy of the parser.
+///
+/// # Errors
+/// Returns an error if the message is malformed or too large.
+pub fn decode_introducer(bytes: &[u8]) -> Result<IntroducerMessage, DecodeError> {
+    decode(bytes)
+}
+
 /// Writes a message with its length before it, as it goes on the stream.
 #[must_use]
 pub fn encode<T: Serialize>(message: &T) -> Vec<u8> {

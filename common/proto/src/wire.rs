@@ -743,3 +743,11 @@ pub fn encode<T: Serialize>(message: &T) -> String {
     #[allow(clippy::expect_used, reason = "serializing these types cannot fail")]
     serde_json::to_string(message).expect("control messages always serialize")
 }
+
+/// Like [`encode`], for a node's message.
+///
+/// This function is not generic, so the calling crate does not get its own copy of the serializer.
+#[must_use]
+pub fn encode_client(message: &ClientMessage) -> String {
+    encode(message)
+}

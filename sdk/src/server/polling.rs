@@ -131,14 +131,14 @@ impl Polling {
     async fn send_all(&mut self, mut messages: mpsc::Receiver<ClientMessage>) -> Option<()> {
         loop {
             let mut batch = match timeout(KEEPALIVE_INTERVAL, messages.recv()).await {
-                Ok(Some(message)) => vec![wire::encode(&message)],
+                Ok(Some(message)) => vec![wire::encode_client(&message)],
                 Ok(None) => return Some(()),
                 Err(_) => Vec::new(),
             };
             while batch.iter().map(String::len).sum::<usize>() < FULL_BATCH_BYTES
                 && let Ok(message) = messages.try_recv()
             {
-                batch.push(wire::encode(&message));
+                batch.push(wire::encode_client(&message));
             }
             let body = json!({ "first": self.sent, "messages": batch });
             self.sending.post(SEND_PATH, Duration::ZERO, |_| body.clone()).await?;

@@ -12,7 +12,6 @@ use meetpoint_proto::NodeId;
 use meetpoint_proto::meet::{self, GuestMessage, IntroducerMessage, MAX_MEET_BYTES};
 use quinn::{Connection, RecvStream, SendStream, VarInt};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
 use crate::quic::{Liveness, Quic};
@@ -46,7 +45,8 @@ pub(crate) async fn guest(
                 && events.send((peer, number, GuestEvent::Opened)).await.is_ok()
             {
                 let to_event = |message| (peer, number, GuestEvent::Incoming(message));
-                converse((send, recv), messages, &events, to_event).await;
+                let decode = |bytes: &[u8]| meet::decode_introducer(bytes).ok().map(to_event);
+                converse((send, recv), messages, &events, decode).await;
             }
             connection.close(CLOSE_DONE, b"");
         }
@@ -69,7 +69,7 @@ pub(crate) async fn host<Event>(
     connection.set_max_concurrent_uni_streams(VarInt::from_u32(0));
     connection.set_max_concurrent_bi_streams(VarInt::from_u32(1));
     if let Ok(Ok(stream)) = timeout(SEND_TIMEOUT, connection.accept_bi()).await {
-        converse(stream, messages, events, to_event).await;
+        converse(stream, messages, events, move |bytes| meet::decode(bytes).ok().map(&to_event)).await;
     }
     connection.close(CLOSE_DONE, b"");
 }
@@ -80,11 +80,11 @@ pub(crate) fn turn_away(connection: &Connection) {
 }
 
 /// Carries messages until either side ends it.
-async fn converse<Incoming: DeserializeOwned, Event>(
+async fn converse<Event>(
     (mut send, mut recv): (SendStream, RecvStream),
     mut messages: mpsc::Receiver<impl Serialize>,
     events: &mpsc::Sender<Event>,
-    to_event: impl Fn(Incoming) -> Event,
+    decode: impl Fn(&[u8]) -> Option<Event>,
 ) {
     let write = async {
         while let Some(message) = messages.recv().await {
@@ -95,8 +95,8 @@ async fn converse<Incoming: DeserializeOwned, Event>(
         }
     };
     let read = async {
-        while let Some(message) = read(&mut recv).await {
-            if events.send(to_event(message)).await.is_err() {
+        while let Some(event) = read(&mut recv).await.and_then(|bytes| decode(&bytes)) {
+            if events.send(event).await.is_err() {
                 return;
             }
         }
@@ -107,12 +107,12 @@ async fn converse<Incoming: DeserializeOwned, Event>(
     }
 }
 
-/// The next message; `None` at the stream's end, or if what comes is not a message.
-async fn read<Incoming: DeserializeOwned>(recv: &mut RecvStream) -> Option<Incoming> {
+/// Reads the next frame. Returns `None` at the end of the stream, or if the frame is too large.
+async fn read(recv: &mut RecvStream) -> Option<Vec<u8>> {
     let mut len = [0; 4];
     recv.read_exact(&mut len).await.ok()?;
     let len = usize::try_from(u32::from_be_bytes(len)).ok().filter(|len| *len <= MAX_MEET_BYTES)?;
     let mut bytes = vec![0; len];
     recv.read_exact(&mut bytes).await.ok()?;
-    meet::decode(&bytes).ok()
+    Some(bytes)
 }

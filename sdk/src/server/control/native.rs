@@ -102,7 +102,7 @@ async fn run_websocket(
         tokio::select! {
             message = messages.recv() => {
                 let frame = match &message {
-                    Some(message) => Message::text(wire::encode(message)),
+                    Some(message) => Message::text(wire::encode_client(message)),
                     None => Message::Close(None),
                 };
 

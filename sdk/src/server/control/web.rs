@@ -60,7 +60,7 @@ pub(super) async fn run(
     };
     let sending = async {
         while let Some(message) = messages.recv().await {
-            if !socket.send(&wire::encode(&message)) {
+            if !socket.send(&wire::encode_client(&message)) {
                 break;
             }
         }
