@@ -4,15 +4,17 @@ use bytes::Bytes;
 
 use super::*;
 
-/// Connects two nodes, and grows the windows at `b` for as long as the returned task is held.
+/// Connects two nodes, and grows their windows for as long as the returned tasks are held.
+///
+/// The sender needs its task too, because that task ensures that blocked writes are reported.
 async fn connect_with_budget(
     a: &Node,
     b: &mut Node,
     stream_use: StreamUse,
-) -> (Connection, Connection, AbortOnDropHandle<Infallible>) {
+) -> (Connection, Connection, [AbortOnDropHandle<Infallible>; 2]) {
     introduce(a, b);
     let (ab, ba) = connect(a, b).await;
-    let tuning = b.quic.tune(a.id, &ba, stream_use);
+    let tuning = [a.quic.tune(b.id, &ab, stream_use), b.quic.tune(a.id, &ba, stream_use)];
 
     (ab, ba, tuning)
 }
@@ -79,7 +81,7 @@ async fn a_closed_connection_counts_until_its_data_is_dropped() {
     let a = Node::new(1);
     let mut b = Node::new(2);
     b.quic.budget = Arc::new(Budget::new(ReceiveLimits { per_peer: INITIAL_WINDOW, total: 1 << 20 }));
-    let (ab, ba, tuning) = connect_with_budget(&a, &mut b, StreamUse::Shared).await;
+    let (ab, ba, [_sender, tuning]) = connect_with_budget(&a, &mut b, StreamUse::Shared).await;
     ab.open_uni().await.unwrap().write_all(b"unread").await.unwrap();
     let unread = ba.accept_uni().await.unwrap();
 
