@@ -10,7 +10,8 @@
 //! otherwise block all the others.
 //!
 //! quinn does not report reads, but it sends a `MAX_DATA` frame whenever the application has read an
-//! eighth of the window. The frame counters are therefore enough to follow both sides.
+//! eighth of the window. The frame counters are therefore enough to follow both sides. A
+//! retransmitted frame also counts as a read, and can cause one extra doubling within the budget.
 
 use std::convert::Infallible;
 use std::future::pending;
