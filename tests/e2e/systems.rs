@@ -41,9 +41,8 @@ fn invite(lab: &Lab, server: &Server, flags: &[&str]) -> Command {
 
 /// Lets a server that `serve` starts relay between two nodes that have no direct path.
 fn check_relay(lab: &mut Lab, serve: Command, data: &str, token: impl FnOnce() -> String) {
-    let (ip, seed) = (SERVER_ADDRS[0].to_string(), format!("main@{}:8080", SERVER_ADDRS[0]));
-    let flags = ["--http", "0.0.0.0:8080", "--seed", &seed, "--relay-ip", &ip, "--admit-relayed"];
-    let _server = Server::start(serve, data.as_ref(), &flags);
+    let ip = SERVER_ADDRS[0].to_string();
+    let _server = Server::start(serve, data.as_ref(), &["--public", &ip]);
     let (url, token) = (format!("https://{ip}:8080"), token());
     // The second pair reaches the relay by TCP on one side.
     for (number, kind) in [NatKind::SymmetricRandom, NatKind::UdpBlocked].into_iter().enumerate() {

@@ -36,7 +36,8 @@ struct Topology {
 
 impl Topology {
     fn start(name: &str, path: RelayPath) -> Option<Self> {
-        let mut rig = Rig::start(name, path, &[], &[])?;
+        // Some cases test RFC 5780, and one has to exceed the allocation limit.
+        let mut rig = Rig::with_two_addresses(name, path, &["--relay-allocations-per-user", "16"])?;
         let (client, peer) = (rig.public_host(), rig.public_host());
         let mut behind: Vec<(NatKind, Host)> = Vec::new();
         for case in CASES {

@@ -33,7 +33,8 @@ async fn offloaded_call(name: &str, args: &[&str]) -> Option<(Rig, [Host; 2], Ca
 
 #[tokio::test]
 async fn all_families_lengths_and_kinds_of_checksum_are_relayed() {
-    let Some(mut rig) = Rig::start("all_families", RelayPath::Kernel, &[], &[]) else { return };
+    // The kernel must respond from the address that the client used, including the alternate one.
+    let Some(mut rig) = Rig::with_two_addresses("all_families", RelayPath::Kernel, &[]) else { return };
     let ((client, _), (peer, peer_v6)) = (rig.public_host(), rig.public_host());
     // A veth leaves the checksum unfinished unless its offloading is off.
     for offloading in ["on", "off"] {
@@ -72,7 +73,7 @@ async fn two_clients_of_the_server_are_relayed_on_any_shards() {
 
 #[test]
 fn nodes_behind_symmetric_nats_are_relayed() {
-    let Some(mut rig) = Rig::start("nodes", RelayPath::Kernel, &[], &["--admit-relayed"]) else {
+    let Some(mut rig) = Rig::start("nodes", RelayPath::Kernel, &[], &[]) else {
         return;
     };
     let hosts = [NatKind::SymmetricRandom; 2].map(|kind| rig.lab.node(kind).expect("a host"));

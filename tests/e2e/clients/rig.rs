@@ -4,7 +4,7 @@ use std::net::{Ipv6Addr, TcpStream};
 
 use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
 use meetpoint_proto::token::JoinToken;
-use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint, request};
+use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint, request, second_stun_address};
 use meetpoint_test_support::command::succeeds;
 use meetpoint_test_support::lab::lab_or_skip;
 use tempfile::TempDir;
@@ -19,9 +19,6 @@ const fn public_ipv6(host: u16) -> Ipv6Addr {
     let [a, b, c, d] = IPV6_NETWORK;
     Ipv6Addr::new(a, b, c, d, 0, 0, 0, host)
 }
-
-/// Allocations per user: few enough for one of coturn's tools to exceed the limit.
-const MAX_ALLOCATIONS: &str = "16";
 
 /// A relay credential.
 #[derive(Debug, Clone)]
@@ -45,10 +42,20 @@ pub(crate) struct Rig {
 }
 
 impl Rig {
-    /// Starts the server on its two IPv4 addresses and one of IPv6, with relayed addresses in both families; `None` if
+    /// Starts the server on one address of each family, with relayed addresses in both; `None` if
     /// the test `name` must be skipped. `more` are further arguments. The server is started by the command `wrapper`, if there is one.
     pub(crate) fn start(name: &str, path: RelayPath, wrapper: &[&str], more: &[&str]) -> Option<Self> {
+        Some(Self::start_in(lab_or_skip(name)?, path, wrapper, more))
+    }
+
+    /// Like [`Self::start`], with a second IPv4 address for RFC 5780.
+    pub(crate) fn with_two_addresses(name: &str, path: RelayPath, more: &[&str]) -> Option<Self> {
         let lab = lab_or_skip(name)?;
+        let stun = format!("{},[{SERVER_IPV6}]:3478", second_stun_address(&lab));
+        Some(Self::start_in(lab, path, &[], &[&[stun.as_str()], more].concat()))
+    }
+
+    fn start_in(lab: Lab, path: RelayPath, wrapper: &[&str], more: &[&str]) -> Self {
         let mut more = more.to_vec();
         if path == RelayPath::Kernel {
             succeeds(lab.switch().command("ethtool").args(["-K", "server", "gro", "on"]));
@@ -56,19 +63,17 @@ impl Rig {
         }
         add_ipv6(lab.server(), SERVER_IPV6);
         let data = tempfile::tempdir().expect("a directory");
-        let [first, second] = SERVER_ADDRS;
-        let (http, stun) =
-            (format!("{first}:8080"), format!("{first}:3478,{second}:3478,[{SERVER_IPV6}]:3478"));
-        let (seed, relay) = (format!("main@{http}"), format!("{first},{SERVER_IPV6}"));
-        let relay = ["--relay-ip", &relay, "--relay-allocations-per-user", MAX_ALLOCATIONS];
-        let args = [&["--http", &*http, "--stun", &stun, "--seed", &seed][..], &relay, &more].concat();
+        more.extend(["--public", "auto"]);
         let mut command = lab.server().command("env");
         command.args(wrapper).arg(meetpoint());
-        let rig = Self { server: Server::start(command, &data.path().join("data"), &args), lab, _data: data };
+        let server = Server::start(command, &data.path().join("data"), &more);
+        let server = Server { http: (SERVER_ADDRS[0], 8080).into(), ..server };
+
+        let rig = Self { server, lab, _data: data };
         if path == RelayPath::Kernel {
             rig.expect_log("kernel relaying enabled on wan");
         }
-        Some(rig)
+        rig
     }
 
     pub(crate) fn expect_log(&self, part: &str) {

@@ -112,8 +112,9 @@ impl Authority {
 
     /// Starts a server whose seed has this host. All its machines may publish.
     fn serve(&self, lab: &Lab, host: &str) -> Server {
-        let (seed, stun) = (format!("--seed=main@{host}:8080"), format!("--stun={}:3478", SERVER_ADDRS[0]));
-        let flags = [&seed, &stun, "--public-domain", DOMAIN, "--drain-timeout=0s"];
+        let seed = format!("--seed=main@{host}:8080");
+        // Draining would only delay the restarts.
+        let flags = [&seed, "--public-domain", DOMAIN, "--drain-timeout=0s"];
         let server = Server::start(self.meetpoint(lab.server()), &self.file("data"), &flags);
         let server = Server { http: (SERVER_ADDRS[0], 8080).into(), ..server };
         assert_eq!(server.operate(lab.server(), "PUT", &grant_of_token(&server), "{}").0, 200);

@@ -24,6 +24,7 @@ fn a_lost_relay_address_is_reported_or_replaced() {
     let host = lab.node(NatKind::Open).expect("a host");
     let data = tempfile::tempdir().expect("a directory");
     let (before, after) = (host.addr().to_string(), "20.0.0.250");
+    // The two servers share a machine, so they cannot use the default ports.
     let [given, found] = [&*before, "auto"].map(|ip| {
         let args =
             ["--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--stun-alt-port", "0", "--relay-ip", ip];

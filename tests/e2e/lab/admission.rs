@@ -9,7 +9,7 @@ use std::path::Path;
 
 use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_proto::rules::{ADDRESS, ADMISSION, CLUSTER, DISCOVERY, SEED};
-use meetpoint_test_support::binary::{Node, Server, meetpoint};
+use meetpoint_test_support::binary::{Node, Server, meetpoint, second_stun_address};
 use meetpoint_test_support::lab::lab_or_skip;
 use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
 
@@ -195,9 +195,8 @@ struct Topology {
     open: Host,
     home: Host,
     blocked: Host,
-    lan_server: Host,
     lan: Host,
-    servers: [(At, Server, String); 5],
+    servers: [(At, Server, Host); 5],
 }
 
 impl Topology {
@@ -206,74 +205,30 @@ impl Topology {
             .map(|kind| lab.node(kind).expect("a host"));
         let mut gateway = lab.gateway(NatKind::PortRestricted).expect("a gateway");
         let [lan_server, lan] = [(); 2].map(|()| lab.host_behind(&mut gateway).expect("a host"));
-        let [ip, alternate] = SERVER_ADDRS;
-        let serve = |at: At, port: u16, more: &[&str]| {
-            let host = if at == At::Lan { &lan_server } else { lab.server() };
-            let (http, data) = (format!("0.0.0.0:{port}"), data.join(format!("{at:?}")));
-            let server =
-                Server::start(host.command(meetpoint()), &data, &[&["--http", &http], more].concat());
-            (at, server, format!("{}:{port}", host.addr()))
+        let [lifted, relaying, seedless] = [(); 3].map(|()| lab.node(NatKind::Open).expect("a host"));
+
+        let serve = |at: At, host: &Host, flags: &[&str]| {
+            let server = Server::start(host.command(meetpoint()), &data.join(format!("{at:?}")), flags);
+            (at, server, host.clone())
         };
-        let stun = |port: u16| [format!("{ip}:{port}"), format!("{alternate}:{port}")];
-        let ([lifted, lifted_too], [public, public_too]) = (stun(3478), stun(3578));
-        let [relaying, _] = stun(3778);
-        let lan_stun = format!("{}:3478", lan_server.addr());
-        let lan_seed = format!("lan@{}:8083", lan_server.addr());
+        let seed = |host: &Host| format!("--seed=main@{}:8080", host.addr());
+        // The rows `stun/proven` and `stun/not-proven` are about the result of a dial-back.
+        let stun = second_stun_address(&lab);
+        let public =
+            [&stun, &seed(lab.server()), "--cluster-network-type=PUBLIC", "--node-network-type=PUBLIC"];
         let servers = [
-            serve(
-                At::Lifted,
-                8080,
-                &["--stun", &lifted, "--stun", &lifted_too, "--seed", &format!("main@{ip}:8080")],
-            ),
-            serve(
-                At::Public,
-                8081,
-                &[
-                    "--stun",
-                    &public,
-                    "--stun",
-                    &public_too,
-                    "--stun-alt-port=3579",
-                    "--seed",
-                    &format!("main@{ip}:8081"),
-                    "--cluster-network-type=PUBLIC",
-                    "--node-network-type=PUBLIC",
-                ],
-            ),
-            serve(
-                At::Relaying,
-                8084,
-                &[
-                    "--stun",
-                    &relaying,
-                    "--stun-alt-port=3779",
-                    "--seed",
-                    &format!("main@{ip}:8084"),
-                    "--admit-relayed",
-                ],
-            ),
-            serve(At::Seedless, 8082, &["--stun", "127.0.0.1:3678", "--stun-alt-port", "0"]),
-            serve(
-                At::Lan,
-                8083,
-                &[
-                    "--stun",
-                    &lan_stun,
-                    "--stun-alt-port",
-                    "0",
-                    "--seed",
-                    &lan_seed,
-                    "--cluster-network-type=PRIVATE",
-                ],
-            ),
+            serve(At::Lifted, &lifted, &[&seed(&lifted)]),
+            serve(At::Public, lab.server(), &public),
+            serve(At::Relaying, &relaying, &["--public", "auto"]),
+            serve(At::Seedless, &seedless, &[]),
+            serve(At::Lan, &lan_server, &[&seed(&lan_server), "--cluster-network-type=PRIVATE"]),
         ];
-        Self { open, home, blocked, lan_server, lan, servers, lab }
+        Self { open, home, blocked, lan, servers, lab }
     }
 
-    fn host(&self, from: From, at: At) -> &Host {
+    fn host<'a>(&'a self, from: From, server_host: &'a Host) -> &'a Host {
         match from {
-            From::Loopback if at == At::Lan => &self.lan_server,
-            From::Loopback => self.lab.server(),
+            From::Loopback => server_host,
             From::Open => &self.open,
             From::Home => &self.home,
             From::Blocked => &self.blocked,
@@ -282,15 +237,14 @@ impl Topology {
     }
 
     fn start(&self, number: usize, (_, at, from, args, _): &NodeCase) -> Node {
-        let (_, server, addr) = self.servers.iter().find(|(which, ..)| which == at).expect("all run");
-        let host = self.host(*from, *at);
-        let port = addr.rsplit(':').next().expect("a port");
+        let (_, server, server_host) = self.servers.iter().find(|(which, ..)| which == at).expect("all run");
+        let host = self.host(*from, server_host);
         let url = if *from == From::Loopback {
             // This address also leads to loopback. A node that is given 127.0.0.1 would follow the
             // server's redirect, and so hide the rejection.
-            format!("https://0.0.0.0:{port}")
+            "https://0.0.0.0:8080".to_owned()
         } else {
-            format!("https://{addr}")
+            format!("https://{}:8080", server_host.addr())
         };
         let named = format!("--node-addr={}:{}", host.public_addr(), 20000 + number);
         let args: Vec<&str> =
@@ -339,6 +293,7 @@ fn the_real_binary_follows_every_admission_rule() {
         let mut command = stage.lab.server().command(meetpoint());
         command.args(["serve", "--data"]).arg(data.path().join("refused"));
         let http = if args.contains(&"--http") { &[][..] } else { &["--http", "20.0.0.1:8090"] };
+        // Another server on this machine uses the default ports.
         command.args(["--stun", "127.0.0.1:0", "--stun-alt-port", "0"]).args(http).args(*args);
         let output = command.output().expect("the binary runs");
         let said = String::from_utf8_lossy(&output.stderr);
@@ -359,7 +314,8 @@ fn an_unsolicited_connection_proves_a_node_open() {
     let Some(mut lab) = lab_or_skip("an_unsolicited_connection_proves_a_node_open") else { return };
     let data = tempfile::tempdir().expect("a directory");
     let [open, home] = [NatKind::Open, NatKind::PortRestricted].map(|kind| lab.node(kind).expect("a host"));
-    let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
+    // The node does not declare its type, so a dial-back has to prove it reachable first.
+    let server = Server::with_two_addresses(&lab, &data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());
     let start = |host: &Host, name: &str, args: &[&str]| {
         Node::start(host.command(meetpoint()), &url, name, Some(&token), args)
@@ -378,17 +334,14 @@ fn a_seed_that_nobody_vouches_for_lifts_no_cluster() {
     let Some(mut lab) = lab_or_skip("a_seed_that_nobody_vouches_for_lifts_no_cluster") else { return };
     let data = tempfile::tempdir().expect("a directory");
     let host = lab.node(NatKind::Open).expect("a host");
-    let stun = format!("{}:3478", SERVER_ADDRS[0]);
-    let args = ["--http", "0.0.0.0:8080", "--stun", &stun, "--stun-alt-port", "0"];
-    let home = Server::start(lab.server().command(meetpoint()), &data.path().join("home"), &args);
+    let home = Server::start(lab.server().command(meetpoint()), &data.path().join("home"), &[]);
     let operate = |method: &str, path: &str, body: &str| home.operate(lab.server(), method, path, body);
     let (status, made) = operate("POST", "/v1/clusters/default/join-tokens", r#"{"scope": "seed"}"#);
     assert_eq!(status, 201, "{made}");
-    let (stun, seed) = (format!("{}:3478", host.addr()), format!("far@{}:8080", host.addr()));
+    let seed = format!("far@{}:8080", host.addr());
     let register = format!("{}:8080", SERVER_ADDRS[0]);
     let token = made["secret"].as_str().expect("a token");
-    let args = ["--http", "0.0.0.0:8080", "--stun", &stun, "--stun-alt-port", "0", "--seed", &seed];
-    let args = [&args[..], &["--register-with", &register, "--seed-token", token]].concat();
+    let args = ["--seed", &seed, "--register-with", &register, "--seed-token", token];
     let _far = Server::start(host.command(meetpoint()), &data.path().join("far"), &args);
     let path = "/v1/clusters/default/seeds/far";
     let registered = poll(PROBATION, POLL_INTERVAL, || match operate("GET", path, "") {

@@ -165,8 +165,7 @@ fn a_lock_out_ends_a_relayed_connection() {
     let Some(mut lab) = lab_or_skip("a_lock_out_ends_a_relayed_connection") else { return };
     let [near, far] = [(); 2].map(|()| runtime_on(&lab.node(NatKind::UdpBlocked).expect("a host")));
     let data = tempfile::tempdir().expect("a directory");
-    let relay = SERVER_ADDRS[0].to_string();
-    let server = Server::on_the_internet(&lab, data.path(), &["--relay-ip", &relay, "--admit-relayed"]);
+    let server = Server::public(&lab, data.path(), &[]);
     let operate = |method: &str, path: &str, body: &str| {
         let (status, answer) = server.operate(lab.server(), method, path, body);
         assert!(status < 300, "{status}: {answer}");

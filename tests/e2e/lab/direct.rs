@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use meetpoint_lab::probe::measure;
-use meetpoint_lab::{Host, NatKind, SERVER_ADDRS};
+use meetpoint_lab::{Host, NatKind};
 use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_test_support::command::shell;
 use meetpoint_test_support::lab::lab_or_skip;
@@ -91,8 +91,7 @@ fn nats_that_early_packets_confuse_meet_directly_every_time() {
         return;
     };
     let data = tempfile::tempdir().expect("a directory");
-    let relay = SERVER_ADDRS[0].to_string();
-    let server = Server::on_the_internet(&lab, &data.path().join("data"), &["--relay-ip", &relay]);
+    let server = Server::public(&lab, &data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());
     let early = NatKind::PortRestrictedEarlyInbound;
     for (number, (asker, asked)) in [
@@ -130,7 +129,7 @@ fn a_nat_that_remembers_an_earlier_node_proves_nothing() {
     let few_ports = "cd /proc/sys/net/ipv4 && echo 40000 40007 >ip_local_port_range && echo 1 >tcp_tw_reuse";
     shell(&home, few_ports);
     let data = tempfile::tempdir().expect("a directory");
-    let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
+    let server = Server::with_two_addresses(&lab, &data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());
     for _ in 0..12 {
         let mut node = Node::start(home.command(meetpoint()), &url, "subject", Some(&token), &[]);
@@ -141,11 +140,12 @@ fn a_nat_that_remembers_an_earlier_node_proves_nothing() {
 }
 
 /// Behind each kind of NAT a node gets the matching class; address-restricted NATs must not look open.
+/// The proof is a dial-back, which requires a second address.
 #[test]
 fn a_node_is_classified_by_what_its_nat_does() {
     let Some(mut lab) = lab_or_skip("a_node_is_classified_by_what_its_nat_does") else { return };
     let data = tempfile::tempdir().expect("a directory");
-    let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
+    let server = Server::with_two_addresses(&lab, &data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());
     for kind in NatKind::ALL {
         let expect = match kind {
@@ -157,6 +157,7 @@ fn a_node_is_classified_by_what_its_nat_does() {
             | NatKind::PortRestricted
             | NatKind::PortRestrictedEarlyInbound
             | NatKind::Remap
+            | NatKind::AddressDependent
             | NatKind::SymmetricRandom
             | NatKind::SymmetricSequential
             | NatKind::SymmetricBlock

@@ -128,10 +128,10 @@ fn a_node_that_discovers_no_server_exits_with_the_reason() {
 fn on_a_lan(lab: &mut Lab, data: &Path) -> (Server, meetpoint_lab::Host) {
     let mut gateway = lab.gateway(NatKind::PortRestricted).expect("a gateway");
     let [machine, host] = [(); 2].map(|()| lab.host_behind(&mut gateway).expect("a host"));
-    let (http, stun) = (format!("{}:8080", machine.addr()), format!("{}:3478", machine.addr()));
-    let args = ["--http", &http, "--stun", &stun, "--stun-alt-port", "0", "--announce"];
-    let args = [&args[..], &["--announce-interval", "200ms", "--cluster-network-type", "PRIVATE"]].concat();
-    (Server::start(machine.command(meetpoint()), data, &args), host)
+    // The short interval saves each node from waiting for the next announcement.
+    let args = ["--announce", "--announce-interval", "200ms", "--cluster-network-type", "PRIVATE"];
+    let server = Server::start(machine.command(meetpoint()), data, &args);
+    (Server { http: (machine.addr(), 8080).into(), ..server }, host)
 }
 
 /// A sealed node may use LAN discovery too: its packets do not leave the link.

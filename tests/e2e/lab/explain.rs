@@ -34,16 +34,9 @@ fn explain_gives_the_reason_for_a_pairs_path() {
     let data = tempfile::tempdir().expect("a directory");
     for (number, (kinds, parts)) in CASES.iter().enumerate() {
         let [alice, bob] = kinds.map(|kind| lab.node(kind).expect("a host"));
-        let port = 8080 + number;
-        let [stun, alternate] = SERVER_ADDRS.map(|ip| format!("{ip}:{}", 3478 + 10 * number));
-        let (http, seed) = (format!("0.0.0.0:{port}"), format!("main@{}:{port}", SERVER_ADDRS[0]));
-        let alternate_port = (3479 + 10 * number).to_string();
-        let args =
-            ["--stun", &stun, "--stun", &alternate, "--stun-alt-port", &alternate_port, "--seed", &seed];
-        let args = [&["--http", &http, "--stun-tcp", "off", "--stun-tls", "off"][..], &args].concat();
-        let server =
-            Server::start(lab.server().command(meetpoint()), &data.path().join(number.to_string()), &args);
-        let (url, token) = (format!("https://{}:{port}", SERVER_ADDRS[0]), server.join_token());
+        let server = Server::on_the_internet(&lab, &data.path().join(number.to_string()), &[]);
+        let url = server.url();
+        let token = server.join_token();
         let start = |host: &meetpoint_lab::Host, name: &str, args: &[&str]| {
             Node::start(host.command(meetpoint()), &url, name, Some(&token), args)
         };
@@ -52,7 +45,7 @@ fn explain_gives_the_reason_for_a_pairs_path() {
         let explain = |json: bool| {
             let mut command = lab.server().command(meetpoint());
             let token = server.data.join("admin-token");
-            command.args(["explain", "alice", "bob", "--server", &format!("http://127.0.0.1:{port}")]);
+            command.args(["explain", "alice", "bob"]);
             command.arg("--admin-token-file").arg(token).args(json.then_some("--json"));
             let output = command.output().expect("it runs");
             let said = [output.stdout, output.stderr].concat();

@@ -154,11 +154,7 @@ fn a_server_at_home_invites_a_machine_elsewhere() {
     );
     assert!(lab.router(&router).command("nft").arg(rules).status().expect("nft runs").success());
     let data = tempfile::tempdir().expect("a directory");
-    let (stun, seed) = (format!("{private}:3478"), format!("main@{public}:8080"));
-    let place = ["--http", "0.0.0.0:8080", "--stun", &stun, "--seed", &seed, "--external-ip", &public];
-    let relay = ["--relay-ip", &private, "--admit-relayed"];
-    let server =
-        Server::start(home.command(meetpoint()), &data.path().join("data"), &[&place[..], &relay].concat());
+    let server = Server::start(home.command(meetpoint()), &data.path().join("data"), &["--public", &public]);
     let elsewhere = lab.node(NatKind::PortRestricted).expect("a host");
     Machine::invited(elsewhere, &home, &server, &format!("https://{public}:8080"));
 }

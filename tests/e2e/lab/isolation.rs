@@ -178,7 +178,7 @@ fn a_sealed_node_goes_to_no_public_server() {
     // Even the DNS query would be a leak.
     let _told_elsewhere = ask_name_server(&elsewhere, SERVER_ADDRS[0]);
     let data = tempfile::tempdir().expect("a directory");
-    let args = ["--http", "0.0.0.0:8085", "--stun", "127.0.0.1:0", "--stun-alt-port", "0", SEALED];
+    let args = ["--http", "0.0.0.0:8085", SEALED];
     let server = Server::start(lab.server().command(meetpoint()), &data.path().join("data"), &args);
     let start = |host: &Host, way: [&str; 2], args: &[&str]| {
         let args = [&way[..], args].concat();
@@ -222,15 +222,9 @@ fn sealed_nodes_meet_on_their_lan() {
     let mut home = Home::new(&mut lab);
     let [machine, first, second] = [(); 3].map(|()| home.machine(&mut lab));
     let data = tempfile::tempdir().expect("a directory");
-    let stun = format!("{}:3478", machine.addr());
-    let args = ["--http", "0.0.0.0:8080", "--stun", &stun, "--stun-alt-port", "0"];
     let serve = |kind: &str| {
         let folder = data.path().join(kind);
-        Server::start(
-            machine.command(meetpoint()),
-            &folder,
-            &[&args[..], &["--cluster-network-type", kind]].concat(),
-        )
+        Server::start(machine.command(meetpoint()), &folder, &["--cluster-network-type", kind])
     };
     let url = format!("https://{}:8080", machine.addr());
     let mut captures = [&first, &second].map(Capture::start);

@@ -269,8 +269,7 @@ fn check(test: &str, kind: PathKind, queue: Option<&str>) {
         }
     }
     let data = tempfile::tempdir().expect("a directory");
-    let relay = meetpoint_lab::SERVER_ADDRS[0].to_string();
-    let server = Server::on_the_internet(&lab, &data.path().join("data"), &["--relay-ip", &relay]);
+    let server = Server::public(&lab, &data.path().join("data"), &[]);
     let runtimes = hosts.each_ref().map(runtime_on);
     let play_both = async |seed: &u64| {
         let both = Arc::new(Barrier::new(2));

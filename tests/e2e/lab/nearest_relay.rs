@@ -38,8 +38,7 @@ fn a_stream_follows_the_nearest_relay() {
         .map(|kind| lab.node(kind).expect("a host"));
     let _switch = SlowSwitch::with_far_server(&lab, ONE_WAY).expect("a slow switch");
     let folder = tempfile::tempdir().expect("a directory");
-    let server =
-        Server::on_the_internet(&lab, &folder.path().join("meetpoint-data"), &["--relay-ip", "20.0.0.1"]);
+    let server = Server::public(&lab, &folder.path().join("meetpoint-data"), &[]);
     let seeds = |args: [&str; 2]| {
         let mut command = lab.server().command(meetpoint());
         succeeds(

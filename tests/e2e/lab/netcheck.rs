@@ -45,7 +45,7 @@ fn protocols(kind: NatKind) -> [bool; 3] {
 fn netcheck_identifies_each_kind_of_nat() {
     let Some(mut lab) = lab_or_skip("netcheck_identifies_each_kind_of_nat") else { return };
     let data = tempfile::tempdir().expect("a directory");
-    let server = Server::on_the_internet(&lab, data.path(), &[]);
+    let server = Server::with_two_addresses(&lab, data.path(), &[]);
     let token = server.join_token();
     let url = server.url();
     let hosts: Vec<(NatKind, Host)> =

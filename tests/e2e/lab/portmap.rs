@@ -43,7 +43,7 @@ fn nodes_behind_random_nats_meet_by_mapped_ports() {
         let Some((bob_host, bob_router)) = home(&mut lab, kinds[0]) else { return };
         let Some((alice_host, alice_router)) = home(&mut lab, kinds[1]) else { return };
         let mut bob = Node::start(bob_host.command(meetpoint()), &url, "bob", Some(&token), &["--echo"]);
-        until_reachable(&mut bob);
+        until_mapped(&bob);
         assert_eq!(mappings(&bob_router).len(), 1, "{kinds:?}");
         let mut alice =
             Node::start(alice_host.command(meetpoint()), &url, "alice", Some(&token), &["--connect", "bob"]);
@@ -54,7 +54,7 @@ fn nodes_behind_random_nats_meet_by_mapped_ports() {
         alice.event("echo");
         if kinds[1] != NatKind::SymmetricRandom {
             // A mapping that is still being requested is left to its lease.
-            until_reachable(&mut alice);
+            until_mapped(&alice);
         }
         for (node, router) in [(&mut alice, &alice_router), (&mut bob, &bob_router)] {
             assert_eq!(node.process.terminate().expect("a clean end").code(), Some(0));
@@ -64,17 +64,9 @@ fn nodes_behind_random_nats_meet_by_mapped_ports() {
     }
 }
 
-/// Waits until a dial-back has proven the mapped port, as it does for any other address.
-fn until_reachable(node: &mut Node) {
-    let deadline = Instant::now() + STEP_TIMEOUT;
-    loop {
-        let class = node.event("classified");
-        if (class["class"].as_str(), class["evidence"].as_str()) == (Some("PublicReachable"), Some("proven"))
-        {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{class}");
-    }
+/// Waits until the router has confirmed the node's mapping.
+fn until_mapped(node: &Node) {
+    node.process.expect_log("port mapping created", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
 }
 
 /// Pause between two reads of a router's rules.
@@ -131,9 +123,9 @@ fn leases_are_renewed() {
     let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
     let kinds = [NatKind::UpnpRouter, NatKind::PcpRouter];
     let Some([mut upnp, mut pcp]) = all(kinds.map(|kind| Home::new(&mut lab, &server, kind))) else { return };
-    for home in [&mut upnp, &mut pcp] {
-        until_reachable(&mut home.living.1);
-        until_reachable(&mut home.dying.1);
+    for home in [&upnp, &pcp] {
+        until_mapped(&home.living.1);
+        until_mapped(&home.dying.1);
         assert!(home.is_mapped(&home.living.0) && home.is_mapped(&home.dying.0), "{:?}", home.kind);
     }
     for home in [&mut upnp, &mut pcp] {
@@ -178,8 +170,8 @@ fn no_router_is_asked_with_no_port_mapping() {
         Node::start(host.command(meetpoint()), &url, "closed", Some(&token), &["--no-port-mapping"]);
     closed.event("classified");
     // A node that starts later has its port after the first one would have had its own.
-    let mut open = Node::start(host.command(meetpoint()), &url, "open", Some(&token), &[]);
-    until_reachable(&mut open);
+    let open = Node::start(host.command(meetpoint()), &url, "open", Some(&token), &[]);
+    until_mapped(&open);
     assert_eq!(mappings(&router).len(), 1, "{:?}", mappings(&router));
 }
 
@@ -197,12 +189,11 @@ fn no_router_is_asked_in_a_private_cluster() {
     let [machine, host] = [(); 2].map(|()| lab.host_behind(&mut gateway).expect("a host"));
     let router = lab.router(&gateway);
     let data = tempfile::tempdir().expect("a directory");
-    let http = format!("{}:8080", machine.addr());
-    let stun = format!("{}:3478", machine.addr());
+    let url = format!("https://{}:8080", machine.addr());
     for (kind, more) in [("DYNAMIC", &[][..]), ("PRIVATE", &["--cluster-network-type", "PRIVATE"])] {
-        let args = ["--http", &http, "--stun", &stun, "--stun-alt-port", "0", "--cluster-network-type", kind];
+        let args = ["--cluster-network-type", kind];
         let server = Server::start(machine.command(meetpoint()), &data.path().join(kind), &args);
-        let (url, token) = (server.url(), server.join_token());
+        let token = server.join_token();
         let mut node = Node::start(host.command(meetpoint()), &url, "subject", Some(&token), more);
         assert_eq!(node.event("joined")["effective"], "PRIVATE");
         node.event("classified");

@@ -39,6 +39,7 @@ fn a_public_host_finds_its_address_and_restarts_with_another() {
         return;
     };
     let data = tempfile::tempdir().expect("a directory");
+    lab.add_second_address().expect("a second address");
     for (flags, host, port) in
         [("--public auto", "20.0.0.1", 8080), ("--public 20.0.0.2:443", "20.0.0.2", 443)]
     {
@@ -86,6 +87,8 @@ fn behind_a_one_to_one_nat_the_address_has_to_be_named() {
 fn the_relay_has_the_addresses_of_the_public_name() {
     let Some(mut lab) = lab_or_skip("the_relay_has_the_addresses_of_the_public_name") else { return };
     lab.enable_ipv6().expect("IPv6");
+    lab.add_second_address().expect("a second address");
+    lab.add_second_ipv6_address().expect("a second address");
     let hosts = ("hosts", "20.0.0.2 meet.test\n2a0f::2 meet.test\n");
     let _names = EtcFiles::of(lab.server(), &[hosts]);
     let data = tempfile::tempdir().expect("a directory");

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use meetpoint_lab::{Host, NatKind, SERVER_ADDRS};
+use meetpoint_lab::{Host, NatKind};
 use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_test_support::lab::{keep_apart, lab_or_skip};
 use meetpoint_test_support::poll::poll;
@@ -53,9 +53,7 @@ fn leaves_nothing(name: &str, wins: bool) {
         keep_apart(&lab, &home, &other);
     }
     let data = tempfile::tempdir().expect("a directory");
-    let relay = SERVER_ADDRS[0].to_string();
-    let server =
-        Server::on_the_internet(&lab, &data.path().join("data"), &["--relay-ip", &relay, "--admit-relayed"]);
+    let server = Server::public(&lab, &data.path().join("data"), &[]);
     let mut alice = start(&server, &near, "alice", &["--settle", "--connect", "bob"]);
     alice.event("behavior");
     // The socket for the NAT tests is closed by now.

@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use meetpoint_agent::BackoffConfig;
-use meetpoint_lab::{Host, NatKind, Process, SERVER_ADDRS};
+use meetpoint_lab::{Host, NatKind, Process};
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_test_support::command::shell;
 use meetpoint_test_support::lab::lab_or_skip;
@@ -149,9 +149,8 @@ fn long_packets_pass_the_relay_in_pieces() {
     for host in [&home, &laptop] {
         shell(host, "ip link set wan mtu 9000");
     }
-    let (data, relay) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
-    let server =
-        Server::on_the_internet(&lab, &data.path().join("data"), &["--relay-ip", &relay, "--admit-relayed"]);
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::public(&lab, &data.path().join("data"), &[]);
     // The lab's relay is as near as the LAN, so the connection could begin on it.
     filter_output(lab.server(), NO_RELAY);
     let _sshd = ssh::start(home.command(ssh::PROGRAM), data.path());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
+use meetpoint_lab::{Host, NatKind};
 use meetpoint_test_support::binary::{Node, Server, meetpoint};
 use meetpoint_test_support::command::shell;
 use meetpoint_test_support::lab::{keep_apart, lab_or_skip};
@@ -15,12 +15,6 @@ const ECHO_BYTES: u64 = 65_536;
 const MAX_MEETING_MS: f64 = 2_000.0;
 /// Timeout for the fallback to the relay. Detecting a dead path takes about 7 s at worst; the rest is for a busy machine.
 const FALLBACK_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// A server that relays, and keeps nodes that can only be relayed.
-fn serve(lab: &Lab, data: &std::path::Path, more: &[&str]) -> Server {
-    let relay = SERVER_ADDRS[0].to_string();
-    Server::on_the_internet(lab, data, &[&["--relay-ip", &relay, "--admit-relayed"], more].concat())
-}
 
 fn pair(server: &Server, alice: &Host, bob: &Host) -> [Node; 2] {
     let (url, token) = (server.url(), server.join_token());
@@ -51,7 +45,7 @@ fn is_relayed(kinds: [NatKind; 2], more: &[&str]) {
     let Some(mut lab) = lab_or_skip("is_relayed") else { return };
     let hosts = kinds.map(|kind| lab.node(kind).expect("a host"));
     let data = tempfile::tempdir().expect("a directory");
-    let server = serve(&lab, &data.path().join("data"), more);
+    let server = Server::public(&lab, &data.path().join("data"), more);
     let mut nodes = pair(&server, &hosts[0], &hosts[1]);
     let path = nodes[0].event("path");
     assert_eq!(path["kind"], "relayed", "{path}");
@@ -89,7 +83,7 @@ fn a_pair_that_is_relayed_over_tcp_is_listed_and_counted() {
     let Some(mut lab) = lab_or_skip("a_pair_that_is_relayed_over_tcp_is_listed_and_counted") else { return };
     let hosts = [NatKind::UdpBlocked, NatKind::PortRestricted].map(|kind| lab.node(kind).expect("a host"));
     let data = tempfile::tempdir().expect("a directory");
-    let server = serve(&lab, &data.path().join("data"), &[]);
+    let server = Server::public(&lab, &data.path().join("data"), &[]);
     let mut nodes = pair(&server, &hosts[0], &hosts[1]);
     nodes[0].event("echo");
     let is_counted = |line: &str| line.contains("outcome=\"relay") && !line.ends_with(" 0");
@@ -109,7 +103,7 @@ fn a_direct_path_that_is_cut_falls_back_to_the_relay() {
     let alice = lab.host_behind(first).expect("a host");
     let bob = lab.host_behind(second).expect("a host");
     let data = tempfile::tempdir().expect("a directory");
-    let server = serve(&lab, &data.path().join("data"), &[]);
+    let server = Server::public(&lab, &data.path().join("data"), &[]);
     let mut nodes = pair(&server, &alice, &bob);
     path(&mut nodes[0], "direct", FALLBACK_TIMEOUT);
     assert_eq!(nodes[0].event("echo")["bytes"], ECHO_BYTES);

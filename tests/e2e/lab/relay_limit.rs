@@ -1,7 +1,7 @@
 //! Both nodes and the server report that the relay's rate limit is slowing a transfer.
 
 use meetpoint::{Connection, Node, RelayLimit};
-use meetpoint_lab::{NatKind, SERVER_ADDRS};
+use meetpoint_lab::NatKind;
 use meetpoint_test_support::binary::Server;
 use meetpoint_test_support::lab::{lab_or_skip, runtime_on};
 use meetpoint_test_support::poll::wait_until;
@@ -22,9 +22,7 @@ fn a_relay_limit_is_reported_with_its_flag() {
     let Some(mut lab) = lab_or_skip("a_relay_limit_is_reported_with_its_flag") else { return };
     let [near, far] = [(); 2].map(|()| runtime_on(&lab.node(NatKind::UdpBlocked).expect("a host")));
     let data = tempfile::tempdir().expect("a directory");
-    let relay = SERVER_ADDRS[0].to_string();
-    let flags = ["--relay-ip", &relay, "--admit-relayed", "--relay-rate", "500k"];
-    let server = Server::on_the_internet(&lab, data.path(), &flags);
+    let server = Server::public(&lab, data.path(), &["--relay-rate", "500k"]);
     let explain = || {
         let (_, pair) = server.operate(lab.server(), "GET", "/v1/clusters/default/paths/alice/bob", "");
         pair["text"].as_str().expect("a sentence").to_owned()

@@ -112,8 +112,8 @@ fn node_quotas_apply_over_udp_on_shared_ports() {
     let hosts = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
     let public = lab.node(NatKind::Open).expect("a host");
     let data = tempfile::tempdir().expect("a directory");
-    let flags = ["--relay-ip", "20.0.0.1", "--relay-shared-ports", "49152-49153"];
-    let server = Server::on_the_internet(&lab, data.path(), &flags);
+    let flags = ["--relay-shared-ports", "49152-49153"];
+    let server = Server::public(&lab, data.path(), &flags);
 
     let deployment = Deployment { server: &server, operator: lab.server(), url: server.url() };
     deployment.check_quota(hosts.each_ref(), Some(&public));
@@ -124,7 +124,7 @@ fn node_quotas_apply_on_the_http_port() {
     let Some(mut lab) = lab_or_skip("node_quotas_apply_on_the_http_port") else { return };
     let sites = [(); 2].map(|()| Site::new(&mut lab));
     let data = tempfile::tempdir().expect("a directory");
-    let server = Server::on_the_internet(&lab, data.path(), &["--relay-ip", "20.0.0.1", "--admit-relayed"]);
+    let server = Server::public(&lab, data.path(), &[]);
     for site in &sites {
         site.pass_only(server.http.port());
     }

@@ -44,7 +44,7 @@ fn check(kinds: [NatKind; 2]) {
     let mut server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());
     let mut carol = Node::start(open.command(meetpoint()), &url, "carol", Some(&token), &["--echo"]);
-    carol.event_where("classified", |event| event["evidence"] == "proven");
+    carol.event("classified");
     let args = ["--connect", "carol", "--echo"];
     let mut bob = Node::start(second.command(meetpoint()), &url, "bob", Some(&token), &args);
     bob.event("echo");

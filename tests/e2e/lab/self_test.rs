@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 use meetpoint_lab::probe::{Measurement, measure};
 use meetpoint_lab::punch::{Senders, attempt};
 use meetpoint_lab::{Lab, NatKind, Process, SERVER_ADDRS};
+use meetpoint_test_support::command::shell;
 use meetpoint_test_support::lab::{in_coturns_words, is_installed, lab_or_skip, skip};
 use meetpoint_test_support::poll::wait_until;
 
 use NatKind::{
-    AddressRestricted, DoubleNat, FullCone, Open, PortRestricted, PortRestrictedEarlyInbound, Remap,
-    SymmetricBlock, SymmetricRandom, SymmetricSequential, UdpBlocked,
+    AddressDependent, AddressRestricted, DoubleNat, FullCone, Open, PortRestricted,
+    PortRestrictedEarlyInbound, Remap, SymmetricBlock, SymmetricRandom, SymmetricSequential, UdpBlocked,
 };
 
 /// Each kind of NAT behaves as its name says, in the terms of RFC 4787.
@@ -31,6 +32,22 @@ fn every_nat_kind_behaves_as_specified() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn the_server_has_one_address_unless_a_test_adds_another() {
+    let Some(mut lab) = lab_or_skip("the_server_has_one_address_unless_a_test_adds_another") else { return };
+    let node = lab.node(PortRestricted).expect("a node");
+    let count =
+        |family: &str| shell(lab.server(), &format!("ip -o {family} addr show scope global")).lines().count();
+
+    lab.enable_ipv6().expect("IPv6");
+    measure(lab.server(), &node).expect("a measurement");
+    assert_eq!(["-4", "-6"].map(count), [1, 1]);
+
+    lab.add_second_address().expect("a second address");
+    measure(lab.server(), &node).expect("a measurement");
+    assert_eq!(["-4", "-6"].map(count), [2, 1]);
 }
 
 /// A second opinion that shares nothing with the lab: coturn's client measures against coturn's server (RFC 5780). Its
@@ -72,6 +89,8 @@ fn coturn_measures_the_same_nat_behaviour() {
 
 /// Starts coturn on the lab's server and waits until it answers on both addresses.
 fn start_turnserver(lab: &Lab) -> Process {
+    lab.add_second_address().expect("a second address");
+
     let pid_file = format!("{}/turnserver-{}.pid", env!("CARGO_TARGET_TMPDIR"), std::process::id());
     let mut command = lab.server().command("turnserver");
     command.args(["-n", "--stun-only", "--no-auth", "--no-tls", "--no-dtls", "--no-cli"]);
@@ -116,10 +135,12 @@ fn pairs_meet_as_their_nats_allow() {
     check(DoubleNat, DoubleNat, false, true);
     check(SymmetricRandom, AddressRestricted, false, true);
     check(AddressRestricted, SymmetricBlock, false, true);
+    check(AddressDependent, AddressRestricted, false, true);
     // A port-restricted side lets in only the port it sent to, and a symmetric one comes from another.
     check(PortRestricted, SymmetricRandom, false, false);
     check(SymmetricSequential, PortRestricted, false, false);
     check(SymmetricBlock, SymmetricBlock, false, false);
+    check(AddressDependent, PortRestricted, false, false);
     // The side with the sensitive NAT must send first, so two such NATs can't connect.
     check(PortRestrictedEarlyInbound, PortRestricted, false, true);
     check(PortRestricted, PortRestrictedEarlyInbound, false, false);

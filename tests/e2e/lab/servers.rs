@@ -15,7 +15,8 @@ use super::relay_quota::Deployment;
 
 mod slow_line;
 
-/// Starts one of the servers. The first one becomes the leader.
+/// Starts one of the servers with the settings of `docker/server.env`. The first one becomes the
+/// leader. It is the only seed, so that nodes stay with the follower that a test assigns to them.
 fn serve(host: &Host, ip: &str, data: &Path, more: &[&str]) -> Server {
     serve_with_relay(host, ip, ip, data, more)
 }
@@ -25,17 +26,7 @@ fn serve_with_relay(host: &Host, ip: &str, relay_ip: &str, data: &Path, more: &[
     std::fs::write(&secret, "a phrase that all servers share").expect("a file");
     let (stun, raft, seed) =
         (format!("{ip}:3478"), format!("{ip}:8081"), format!("main@{}:8080", SERVER_ADDRS[0]));
-    let args = [
-        "--http",
-        "0.0.0.0:8080",
-        "--stun",
-        &stun,
-        "--relay-ip",
-        relay_ip,
-        "--admit-relayed",
-        "--seed",
-        &seed,
-    ];
+    let args = ["--stun", &stun, "--relay-ip", relay_ip, "--admit-relayed", "--seed", &seed];
     let secret = secret.to_str().expect("a path");
     let args = [&args[..], &["--raft-addr", &raft, "--secret-file", secret], more].concat();
     let server = Server::start(host.command(meetpoint()), data, &args);

@@ -87,10 +87,9 @@ fn a_relayed_connect_is_one_trace_and_a_private_node_exports_nothing() {
         command
     };
     let data = tempfile::tempdir().expect("a directory");
-    let (http, stun) = (format!("{ip}:8080"), format!("{ip}:3478"));
-    let args = ["--http", &http, "--stun", &stun, "--seed", &format!("main@{http}"), "--relay-ip", &ip];
-    let mut server = Server::start(traced(lab.server(), ""), &data.path().join("public"), &args);
-    let (url, token) = (server.url(), server.join_token());
+    let mut server = Server::start(traced(lab.server(), ""), &data.path().join("public"), &["--public", &ip]);
+    let url = format!("https://{ip}:8080");
+    let token = server.join_token();
     let mut second = Node::start(traced(&bob, "bob"), &url, "bob", Some(&token), &["--echo"]);
     second.event("classified");
     let mut first = Node::start(traced(&alice, "alice"), &url, "alice", Some(&token), &["--connect", "bob"]);
@@ -117,9 +116,10 @@ fn a_relayed_connect_is_one_trace_and_a_private_node_exports_nothing() {
         );
     }
 
-    let args = ["--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--cluster-network-type", "PRIVATE"];
+    let args = ["--cluster-network-type", "PRIVATE"];
     let server = Server::start(alice.command(meetpoint()), &data.path().join("private"), &args);
-    let (url, token) = (server.url(), server.join_token());
+    let url = format!("https://{}:8080", alice.addr());
+    let token = server.join_token();
     let _peer = Node::start(alice.command(meetpoint()), &url, "peer", Some(&token), &["--echo"]);
     let args = ["--cluster-network-type", "PRIVATE", "--connect", "peer"];
     let mut sealed = Node::start(traced(&alice, "sealed"), &url, "sealed", Some(&token), &args);

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use meetpoint_lab::{Host, NatKind, Process, SERVER_ADDRS};
+use meetpoint_lab::{Host, NatKind, Process};
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_test_support::lab::{is_installed, lab_or_skip, skip};
 
@@ -53,8 +53,7 @@ fn wireguard_works_over_an_offered_port() {
     let Some(mut lab) = lab_or_skip(name) else { return };
     let [home, laptop] = [NatKind::SymmetricRandom; 2].map(|kind| lab.node(kind).expect("a home"));
     let data = tempfile::tempdir().expect("a directory");
-    let relay = SERVER_ADDRS[0].to_string();
-    let server = Server::on_the_internet(&lab, &data.path().join("data"), &["--relay-ip", &relay]);
+    let server = Server::public(&lab, &data.path().join("data"), &[]);
     let start_node = |host: &Host, args: &[&str], says: &str| {
         let mut command = host.command(meetpoint());
         command

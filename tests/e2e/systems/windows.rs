@@ -324,7 +324,8 @@ fn windows_asks_its_router_for_a_port_and_writes_a_command_for_openssh() {
         return;
     };
     let data = tempfile::tempdir().expect("a directory");
-    let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
+    // A dial-back from the second address proves that the mapped port is open.
+    let server = Server::with_two_addresses(&lab, &data.path().join("data"), &[]);
     // PCP needs the router's address from the system.
     let windows = Wine::new(lab.node(NatKind::PcpRouter).expect("a host"), &program);
     let mut node = windows.meetpoint(&["node", "--json", "--name", "office", "--rendezvous", &server.url()]);

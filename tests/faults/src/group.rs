@@ -222,7 +222,7 @@ impl Group {
         self.preload_hang_library(number, &mut command);
         command.arg("serve").arg("--data").arg(server.disk.data()).arg("--secret-file").arg(&self.secret);
         command.args(["--http", &server.http().to_string(), "--raft-addr", &server.raft()]);
-        command.args(["--stun", &format!("{}:3478", server.host.addr()), "--stun-alt-port", "0"]);
+        command.args(["--stun", &format!("{}:3478", server.host.addr())]);
         command.args(["--seed", &self.seeds]);
         // All requests come from one address.
         command.args(["--limit-rest", "1000000/1s", "--limit-connections", "100000"]);

@@ -19,6 +19,9 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 const BINARY_VARIABLE: &str = "MEETPOINT_BINARY";
 
 /// Returns the path of the `meetpoint` binary under test.
+///
+/// By default, this is a debug build without the `jemalloc` feature, because the `dist` profile
+/// takes too long to build for every change. Set `MEETPOINT_BINARY` to test a released binary.
 pub fn meetpoint() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
     PATH.get_or_init(|| std::env::var_os(BINARY_VARIABLE).map_or_else(|| built("meetpoint"), PathBuf::from))
@@ -52,6 +55,16 @@ pub fn send_signal(pid: u32, signal: Signal) {
     kill(Pid::from_raw(pid.cast_signed()), signal).expect("the process exists");
 }
 
+/// Gives the lab's server host a second address, and returns the flag that serves STUN on both.
+///
+/// Few users have such a server, so only use this to test RFC 5780 or dial-backs.
+pub fn second_stun_address(lab: &Lab) -> String {
+    lab.add_second_address().expect("a second address");
+
+    let [first, second] = SERVER_ADDRS;
+    format!("--stun={first}:3478,{second}:3478")
+}
+
 /// A running `meetpoint serve`.
 pub struct Server {
     pub process: Process,
@@ -71,7 +84,8 @@ impl Server {
         Self { process, http, data: data.to_owned() }
     }
 
-    /// Starts a server on loopback, with ports that the kernel picks.
+    /// Starts a server on loopback, with ports that the kernel picks, because concurrent tests
+    /// cannot share the default ports.
     pub fn on_loopback(data: &Path, args: &[&str]) -> Self {
         Self::on_loopback_by(meetpoint(), data, args)
     }
@@ -93,19 +107,38 @@ impl Server {
         Self::start(Command::new(program), data, &[&common, args].concat())
     }
 
-    /// Starts a server on the lab's public host: both addresses answer STUN, and the server is the cluster's public seed.
+    /// Starts the README's server in the lab: one address, a public seed and no relay.
+    ///
+    /// The seed is a flag instead of a REST request, so that it exists from the start.
     pub fn on_the_internet(lab: &Lab, data: &Path, args: &[&str]) -> Self {
         Self::on_the_internet_by(meetpoint(), lab, data, args)
     }
 
     /// Like [`Self::on_the_internet`], with another build of the program.
     pub fn on_the_internet_by(program: &Path, lab: &Lab, data: &Path, args: &[&str]) -> Self {
-        let [stun, alternate] = SERVER_ADDRS.map(|ip| format!("{ip}:3478"));
-        let http = SocketAddr::from((SERVER_ADDRS[0], 8080));
-        let seed = format!("main@{http}");
-        let common = ["--http", "0.0.0.0:8080", "--stun", &stun, "--stun", &alternate, "--seed", &seed];
-        let server = Self::start(lab.server().command(program), data, &[&common, args].concat());
-        Self { http, ..server }
+        Self::in_lab(program, lab, data, &format!("--seed=main@{}:8080", SERVER_ADDRS[0]), args)
+    }
+
+    /// Starts the deployment guide's server on the lab's public host: `serve --public ADDRESS`,
+    /// which enables the relay.
+    pub fn public(lab: &Lab, data: &Path, args: &[&str]) -> Self {
+        Self::public_by(meetpoint(), lab, data, args)
+    }
+
+    /// Like [`Self::public`], with another binary.
+    pub fn public_by(program: &Path, lab: &Lab, data: &Path, args: &[&str]) -> Self {
+        Self::in_lab(program, lab, data, &format!("--public={}", SERVER_ADDRS[0]), args)
+    }
+
+    /// Like [`Self::on_the_internet`], but with a [second STUN address](second_stun_address).
+    pub fn with_two_addresses(lab: &Lab, data: &Path, args: &[&str]) -> Self {
+        let stun = second_stun_address(lab);
+        Self::on_the_internet(lab, data, &[&[stun.as_str()], args].concat())
+    }
+
+    fn in_lab(program: &Path, lab: &Lab, data: &Path, address_flag: &str, args: &[&str]) -> Self {
+        let server = Self::start(lab.server().command(program), data, &[&[address_flag], args].concat());
+        Self { http: (SERVER_ADDRS[0], 8080).into(), ..server }
     }
 
     pub fn join_token(&self) -> String {

@@ -50,7 +50,7 @@ pub fn run(args: &ConnectionsArgs) -> Result<(), HarnessError> {
     let folder = tempfile::tempdir().map_err(HarnessError::io("a directory"))?;
     let program = program(args.meetpoint.as_deref())?;
     let server = Server::on_the_internet_by(&program, &lab, &folder.path().join("data"), &[]);
-    let builder = Node::builder(server.url()).join_token(server.join_token()).port_mapping(false);
+    let builder = Node::builder(server.url()).join_token(server.join_token());
     let [near, far] = [&near, &far].map(runtime_on);
     far.spawn(serve(builder.clone().name("bob")));
     println!("A round trip takes {trip:.1?}. {}\n", machine());

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
+use meetpoint_lab::{Host, Lab, NatKind};
 
 pub use self::router::Forgotten;
 use self::router::{Count, Router};
@@ -109,8 +109,7 @@ pub fn measure(
 ) -> Result<Outcome, HarnessError> {
     let mut lab = Lab::new()?;
     let data = tempfile::tempdir().map_err(HarnessError::io("a directory for the server"))?;
-    let relay = ["--relay-ip", &SERVER_ADDRS[0].to_string(), "--admit-relayed"];
-    let server = Server::on_the_internet_by(program, &lab, &data.path().join("data"), &relay);
+    let server = Server::public_by(program, &lab, &data.path().join("data"), &[]);
     let mut sites = Vec::new();
     for _ in 0..2 {
         let mut gateway = lab.gateway(nat)?;

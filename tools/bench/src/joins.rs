@@ -394,6 +394,7 @@ fn serve(args: &JoinsArgs, data: &TempDir, http: &str) -> Result<binary::Server,
 }
 
 fn start(args: &JoinsArgs, data: &Path, http: &str, more: &[&str]) -> Result<binary::Server, HarnessError> {
+    // The servers share this machine, so they cannot use the default ports.
     let mut flags = vec!["--http", http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
     flags.extend(args.meetpoint_arg.iter().map(String::as_str).chain(more.iter().copied()));
     Ok(binary::Server::start(Command::new(program(args.meetpoint.as_deref())?), data, &flags))

@@ -161,12 +161,8 @@ fn print_row(what: &str, costs: [Cost; 2]) {
 
 /// Starts a server that the machines reach at this address of `home`.
 fn serve(program: &Path, home: &Host, ip: &str, folder: &Path) -> Server {
-    let at = format!("{ip}:0");
-    Server::start(
-        home.command(program),
-        &folder.join("data"),
-        &["--http", &at, "--stun", &at, "--stun-alt-port", "0"],
-    )
+    let server = Server::start(home.command(program), &folder.join("data"), &[]);
+    Server { http: format!("{ip}:8080").parse().expect("an address"), ..server }
 }
 
 fn send_files(program: &Path, args: &ReachArgs) -> Result<(), HarnessError> {

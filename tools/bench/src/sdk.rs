@@ -180,6 +180,7 @@ fn measure_at_rest(program: &Path, meetpoint: &Path) -> Result<AtRest, HarnessEr
     let url = server.url();
     let token = server.join_token();
     Runtime::new().map_err(HarnessError::io("a runtime"))?.block_on(async {
+        // This runs outside the lab, and must not open ports on a real router.
         let peer = Node::builder(&url).name("bob").join_token(&token).port_mapping(false).start().await?;
         let process = Process::spawn("hello", Command::new(program).args([&url, &token, peer.name()]))?;
         let Ok(Some(_connection)) = timeout(STEP_TIMEOUT, peer.accept()).await else {

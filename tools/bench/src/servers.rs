@@ -105,6 +105,7 @@ impl Contestant {
                 command
             }
             Kind::Meetpoint { program, args, in_kernel } => {
+                // Like coturn, the server listens only on the address that is measured.
                 let http = SocketAddrV4::new(SERVER_IP, HTTP_PORT).to_string();
                 let stun = SocketAddrV4::new(SERVER_IP, PORT).to_string();
                 let mut command = host.command(program);

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use super::tools::Tools;
-use super::{LabError, namespace};
+use super::{LabError, namespace, wiring};
 
 /// A handle to one host of a [`Lab`](super::Lab). It may outlive its lab, but then nothing can be run on it any more.
 #[derive(Debug, Clone)]
@@ -64,5 +64,13 @@ impl Host {
     /// A panic of the closure goes on in the caller.
     pub fn run_in<R: Send>(&self, inside: impl FnOnce() -> R + Send) -> Result<R, LabError> {
         namespace::enter(&self.namespace, inside)
+    }
+
+    pub(super) fn add_addr(&self, addr: Ipv4Addr) -> Result<(), LabError> {
+        wiring::add_addr(&self.tools, &self.namespace, wiring::WAN, addr)
+    }
+
+    pub(super) fn remove_addr(&self, addr: Ipv4Addr) -> Result<(), LabError> {
+        wiring::remove_addr(&self.tools, &self.namespace, wiring::WAN, addr)
     }
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use super::wiring::{self, Plug};
 use super::{Host, Lab, LabError, PUBLIC_DEVICE, SITE_BASE};
 
-/// The server's IPv6 addresses, primary and alternate. Like the IPv4 ones they look like global addresses.
+/// The server's IPv6 addresses, which look global like the IPv4 ones. The second one is only
+/// assigned by [`Lab::add_second_ipv6_address`].
 pub const SERVER_ADDRS_V6: [Ipv6Addr; 2] = [public_addr(1), public_addr(2)];
 
 /// The device that connects a host to the public network for IPv6 if its IPv4 uplink is elsewhere.
@@ -35,15 +36,22 @@ const fn public_addr(number: u16) -> Ipv6Addr {
 }
 
 impl Lab {
-    /// Gives the server host its IPv6 addresses. Call it before a server starts there.
+    /// Gives the server host one IPv6 address. Call it before a server starts there.
     ///
     /// # Errors
     ///
     /// See [`LabError`]; the lab stays usable.
     pub fn enable_ipv6(&self) -> Result<(), LabError> {
-        SERVER_ADDRS_V6
-            .into_iter()
-            .try_for_each(|addr| self.add_addr_v6(self.server.namespace(), PUBLIC_DEVICE, addr))
+        self.add_addr_v6(self.server.namespace(), PUBLIC_DEVICE, SERVER_ADDRS_V6[0])
+    }
+
+    /// Like [`Lab::add_second_address`], for IPv6.
+    ///
+    /// # Errors
+    ///
+    /// See [`LabError`]; the lab stays usable.
+    pub fn add_second_ipv6_address(&self) -> Result<(), LabError> {
+        self.add_addr_v6(self.server.namespace(), PUBLIC_DEVICE, SERVER_ADDRS_V6[1])
     }
 
     /// A new host that has only IPv6.

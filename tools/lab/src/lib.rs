@@ -1,10 +1,11 @@
 //! The NAT lab: real NATs of every kind on one Linux machine.
 //!
-//! A [`Lab`] is a small internet made of network namespaces. A switch carries the public network `20.0.0.0/24`. On it
-//! are a public host with two addresses (a rendezvous server needs two to tell mapping
-//! from filtering) and any number of [`Gateway`]s, each with a LAN of its own behind an nftables rule set that makes
-//! the kernel behave like one [`NatKind`]. The addresses look public on purpose: software that treats reserved ranges
-//! correctly must treat these as the internet. There is no uplink, so nothing leaves the machine.
+//! A [`Lab`] is a small internet made of network namespaces. A switch carries the public network
+//! `20.0.0.0/24`. On it are a server host with one address, like most real servers (see
+//! [`Lab::add_second_address`]), and any number of [`Gateway`]s, each with a LAN of its own behind
+//! an nftables rule set that makes the kernel behave like one [`NatKind`]. The addresses look
+//! public on purpose: software that treats reserved ranges correctly must treat these as the
+//! internet. There is no uplink, so nothing leaves the machine.
 //!
 //! A gateway's behaviour is measured, not assumed. [`probe::measure`] finds out with plain UDP sockets what a gateway really
 //! does, and [`punch::attempt`] finds out which pairs can really meet; both share no code with the product they judge.
@@ -48,7 +49,8 @@ use wiring::{DefaultRoute, Plug};
 /// The device by which a machine is on the public network.
 const PUBLIC_DEVICE: &str = wiring::WAN;
 
-/// The public addresses of the server host: the primary, and the alternate that RFC 5780 asks for.
+/// The public addresses of the server host. The second one is only assigned by
+/// [`Lab::add_second_address`].
 pub const SERVER_ADDRS: [Ipv4Addr; 2] = [Ipv4Addr::new(20, 0, 0, 1), Ipv4Addr::new(20, 0, 0, 2)];
 
 /// Gateways and open hosts of one lab. The n-th has the public address `20.0.0.(10 + n)`, which must stay below 255.
@@ -220,11 +222,23 @@ impl Lab {
         };
         wiring::add_bridge(&lab.tools, &lab.switch, wiring::SWITCH_BRIDGE)?;
         let server = lab.server.namespace().to_owned();
-        lab.plug_into_switch(&server, "server", &SERVER_ADDRS)?;
+        lab.plug_into_switch(&server, "server", SERVER_ADDRS[0])?;
         Ok(lab)
     }
 
-    /// The public host with the two addresses of [`SERVER_ADDRS`].
+    /// Assigns the second of [`SERVER_ADDRS`] to the server host.
+    ///
+    /// Few real servers have two addresses, so only use this to test features that require them,
+    /// such as RFC 5780 and dial-backs.
+    ///
+    /// # Errors
+    ///
+    /// See [`LabError`]; the lab stays usable.
+    pub fn add_second_address(&self) -> Result<(), LabError> {
+        self.server.add_addr(SERVER_ADDRS[1])
+    }
+
+    /// The public host with the first of [`SERVER_ADDRS`].
     #[must_use]
     pub const fn server(&self) -> &Host {
         &self.server
@@ -256,7 +270,7 @@ impl Lab {
         let site = self.next_site()?;
         let addr = public_addr(site);
         let name = self.add_namespace(&format!("open{site}"))?;
-        self.plug_into_switch(&name, &format!("site{site}"), &[addr])?;
+        self.plug_into_switch(&name, &format!("site{site}"), addr)?;
         Ok(Host::new(&self.tools, &name, addr, addr))
     }
 
@@ -269,7 +283,7 @@ impl Lab {
     pub fn gateway(&mut self, kind: NatKind) -> Result<Gateway, LabError> {
         let site = self.next_site()?;
         let mut namespace = self.add_namespace(&format!("router{site}"))?;
-        self.plug_into_switch(&namespace, &format!("site{site}"), &[public_addr(site)])?;
+        self.plug_into_switch(&namespace, &format!("site{site}"), public_addr(site))?;
         wiring::make_router(&self.tools, &namespace, &kind.rules(public_addr(site)))?;
         if kind == NatKind::DoubleNat {
             namespace = self.home_router(site, kind, &namespace)?;
@@ -301,7 +315,7 @@ impl Lab {
             &Plug { namespace: &name, device: wiring::WAN },
             Some(wiring::LAN),
         )?;
-        wiring::configure(&self.tools, &name, &[addr], DefaultRoute::Via(lan_addr(gateway.site, 1)))?;
+        wiring::configure(&self.tools, &name, addr, DefaultRoute::Via(lan_addr(gateway.site, 1)))?;
         wiring::await_link(&name, &gateway.namespace, lan_addr(gateway.site, 1))?;
         Ok(Host::new(&self.tools, &name, addr, gateway.addr()))
     }
@@ -360,7 +374,7 @@ impl Lab {
         wiring::configure(
             &self.tools,
             &home,
-            &[carrier_addr(site, 2)],
+            carrier_addr(site, 2),
             DefaultRoute::Via(carrier_addr(site, 1)),
         )?;
         wiring::await_link(&home, carrier, carrier_addr(site, 1))?;
@@ -384,15 +398,15 @@ impl Lab {
     }
 
     /// Puts a namespace on the public network, which has no way out.
-    fn plug_into_switch(&mut self, namespace: &str, port: &str, addrs: &[Ipv4Addr]) -> Result<(), LabError> {
-        self.public.push((Host::new(&self.tools, namespace, addrs[0], addrs[0]), PUBLIC_DEVICE));
+    fn plug_into_switch(&mut self, namespace: &str, port: &str, addr: Ipv4Addr) -> Result<(), LabError> {
+        self.public.push((Host::new(&self.tools, namespace, addr, addr), PUBLIC_DEVICE));
         wiring::connect(
             &self.tools,
             &Plug { namespace: &self.switch, device: port },
             &Plug { namespace, device: wiring::WAN },
             Some(wiring::SWITCH_BRIDGE),
         )?;
-        wiring::configure(&self.tools, namespace, addrs, DefaultRoute::Blackhole)?;
+        wiring::configure(&self.tools, namespace, addr, DefaultRoute::Blackhole)?;
         if namespace == self.server.namespace() {
             // The first machine has no other one to test its link with; the second one tests both.
             return Ok(());

@@ -37,6 +37,9 @@ pub enum NatKind {
     PortRestrictedEarlyInbound,
     /// Endpoint-independent mapping that changes every port; lets in only addresses and ports that were sent to.
     Remap,
+    /// A different port for each destination address, regardless of the destination port. A server
+    /// with one address cannot distinguish it from [`Self::Remap`].
+    AddressDependent,
     /// A random port for each destination.
     SymmetricRandom,
     /// The next port for each destination.
@@ -55,13 +58,14 @@ pub enum NatKind {
 
 impl NatKind {
     /// Every kind, for tests that go through them all.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Open,
         Self::FullCone,
         Self::AddressRestricted,
         Self::PortRestricted,
         Self::PortRestrictedEarlyInbound,
         Self::Remap,
+        Self::AddressDependent,
         Self::SymmetricRandom,
         Self::SymmetricSequential,
         Self::SymmetricBlock,
@@ -88,6 +92,7 @@ impl NatKind {
                 (true, On::Nothing, On::AddressAndPort, Ports::Preserving, Some(Early::MovesMapping))
             }
             Self::Remap => (true, On::Nothing, On::AddressAndPort, Ports::Rewriting, Some(Early::Harmless)),
+            Self::AddressDependent => (true, On::Address, On::AddressAndPort, Ports::Random, None),
             Self::SymmetricRandom | Self::UpnpRouter | Self::PcpRouter => {
                 (true, On::AddressAndPort, On::AddressAndPort, Ports::Random, None)
             }
@@ -188,6 +193,7 @@ impl NatKind {
             Self::Remap => {
                 recipe.translate = format!("{OUTGOING_UDP} snat to {wan} : udp sport ^ {REMAP_MASK}");
             }
+            Self::AddressDependent => recipe.translate = port_per_address(wan),
             Self::SymmetricRandom | Self::UpnpRouter | Self::PcpRouter => {
                 recipe.translate = format!("{OUTGOING_UDP} masquerade fully-random");
             }
@@ -248,6 +254,20 @@ fn next_port() -> String {
     table
 }
 
+/// Returns rules that flip different bits of the source port for each host of the public network.
+/// Unlike a hash, this never assigns one port to two sockets that send to the same address.
+fn port_per_address(wan: Ipv4Addr) -> String {
+    let mut rules = String::new();
+    for host in 1..u8::MAX {
+        // Reversing the bits gives neighboring addresses distant ports. The two highest bits of the
+        // port are preserved, so an ephemeral port never becomes a privileged one.
+        let mask = u16::from(host.reverse_bits()) << 6;
+        let destination = format!("ip daddr & 0.0.0.255 == 0.0.0.{host}");
+        let _ = writeln!(rules, "{OUTGOING_UDP} {destination} snat to {wan} : udp sport ^ {mask}");
+    }
+    rules
+}
+
 impl fmt::Display for NatKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -257,6 +277,7 @@ impl fmt::Display for NatKind {
             Self::PortRestricted => "port-restricted NAT",
             Self::PortRestrictedEarlyInbound => "port-restricted NAT that remaps after early inbound packets",
             Self::Remap => "port-restricted NAT that changes ports",
+            Self::AddressDependent => "NAT with a different port for each destination address",
             Self::SymmetricRandom => "symmetric NAT with random ports",
             Self::SymmetricSequential => "symmetric NAT with sequential ports",
             Self::SymmetricBlock => "symmetric NAT with a port block",

@@ -110,10 +110,25 @@ pub enum ProbeError {
 
 /// Measures the way of `node` to the public network, with the lab's server host as the other end.
 ///
+/// The probe requires two addresses. If the server host has only one, a second address is assigned
+/// for the duration of the measurement.
+///
 /// # Errors
 ///
 /// [`ProbeError`] if the lab's own conditions do not hold; what the NAT does is never an error.
 pub fn measure(server: &Host, node: &Host) -> Result<Measurement, ProbeError> {
+    let [_, second] = SERVER_ADDRS;
+    if server.run_in(|| UdpSocket::bind((second, 0)))?.is_ok() {
+        return measure_with_two_addresses(server, node);
+    }
+
+    server.add_addr(second)?;
+    let measurement = measure_with_two_addresses(server, node);
+    server.remove_addr(second)?;
+    measurement
+}
+
+fn measure_with_two_addresses(server: &Host, node: &Host) -> Result<Measurement, ProbeError> {
     let world = PublicSockets::open(server)?;
     let near = bind(node)?;
     if !world.hears_anything(&near)? {

@@ -73,20 +73,26 @@ pub(super) fn add_bridge(tools: &Tools, namespace: &str, bridge: &str) -> Result
 }
 
 pub(super) fn add_addr(tools: &Tools, namespace: &str, device: &str, addr: Ipv4Addr) -> Result<(), LabError> {
-    tools.ip(Some(namespace), &format!("addr add {addr}/{PREFIX_LEN} dev {device}\n"))
+    tools.ip(Some(namespace), &format!("addr replace {addr}/{PREFIX_LEN} dev {device}\n"))
 }
 
-/// Gives the `wan` device its addresses and the namespace its default route.
+pub(super) fn remove_addr(
+    tools: &Tools,
+    namespace: &str,
+    device: &str,
+    addr: Ipv4Addr,
+) -> Result<(), LabError> {
+    tools.ip(Some(namespace), &format!("addr del {addr}/{PREFIX_LEN} dev {device}\n"))
+}
+
+/// Gives the `wan` device its address and the namespace its default route.
 pub(super) fn configure(
     tools: &Tools,
     namespace: &str,
-    addrs: &[Ipv4Addr],
+    addr: Ipv4Addr,
     route: DefaultRoute,
 ) -> Result<(), LabError> {
-    let mut batch = String::new();
-    for addr in addrs {
-        let _ = writeln!(batch, "addr add {addr}/{PREFIX_LEN} dev {WAN}");
-    }
+    let mut batch = format!("addr add {addr}/{PREFIX_LEN} dev {WAN}\n");
     let _ = match route {
         DefaultRoute::Via(router) => writeln!(batch, "route add default via {router}"),
         DefaultRoute::Blackhole => writeln!(batch, "route add blackhole default"),

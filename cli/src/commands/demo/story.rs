@@ -84,6 +84,7 @@ pub(super) fn on_loopback(timeline: &Timeline, data: PathBuf) -> Result<Processe
         "This demo runs a server and two nodes on loopback.\n\n\
          1. Without a public seed, the cluster is private.",
     )?;
+    // Without namespaces, the default ports may be in use, and would be exposed to the network.
     let flags = ["--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
     let server = Server::start(timeline, None, data, &flags)?;
     let nodes = connect_privately(timeline, &server, Ipv4Addr::LOCALHOST, None)?;

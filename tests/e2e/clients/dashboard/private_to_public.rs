@@ -105,8 +105,6 @@ struct Network {
 impl Network {
     fn new(lab: &mut Lab, setup: Setup) -> Self {
         let public = lab.server().clone();
-        // An ordinary machine has one public address.
-        shell(&public, &format!("ip addr flush to {}/32", SERVER_ADDRS[1]));
         let mut company = Company::default();
         let mut network = Self {
             server: public.clone(),
@@ -125,7 +123,6 @@ impl Network {
         }
         if setup == Setup::DualStack {
             lab.enable_ipv6().expect("IPv6");
-            shell(&public, &format!("ip addr flush to {}/128", SERVER_ADDRS_V6[1]));
             lab.add_ipv6(&network.bob).expect("IPv6");
             lab.add_ipv6(&network.carol).expect("IPv6");
             network.public_url = format!("https://[{}]:8080", SERVER_ADDRS_V6[0]);

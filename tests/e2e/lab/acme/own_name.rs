@@ -70,6 +70,7 @@ impl Rig {
     }
 
     fn serve(&self, host: &Host, data: &str, flags: &str) -> Server {
+        // Draining would only delay the restarts.
         let flags: Vec<_> = flags.split(' ').chain(["--drain-timeout=0s"]).collect();
         Server::start(self.authority.meetpoint(host), &self.authority.file(data), &flags)
     }

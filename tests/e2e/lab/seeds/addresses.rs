@@ -63,9 +63,9 @@ fn a_node_on_loopback_moves_to_the_seeds_address_and_back() {
     let home = Home::start(lab.server(), &[]);
     let mut local = home.node(lab.server(), "127.0.0.1", "local", &["--echo"]);
     event(&mut local, "classified", "class", "Loopback");
-    home.run("seeds put main@20.0.0.2:8080");
+    home.run("seeds put main@20.0.0.1:8080");
     event(&mut local, "classified", "observed", "20.0.0.");
-    connects(&mut home.node(&laptop, SERVER_ADDRS[1], "laptop", &["--connect", "local"]), "direct");
+    connects(&mut home.node(&laptop, SERVER_ADDRS[0], "laptop", &["--connect", "local"]), "direct");
     home.run("seeds delete main");
     event(&mut local, "classified", "class", "Loopback");
     assert_eq!(home.get(CLUSTER)["effective"], "PRIVATE");
@@ -152,6 +152,8 @@ fn a_seed_in_front_of_the_servers_nat_upgrades_nodes() {
 fn a_node_without_udp_reaches_the_relay_beside_a_proxy_that_passes_only_https() {
     let Some(mut lab) = lab_or_skip("a_node_without_udp_reaches_the_relay_beside_a_proxy") else { return };
     let hosts = [(); 2].map(|()| lab.node(NatKind::UdpBlocked).expect("a host"));
+    // The second address stands in for the proxy.
+    lab.add_second_address().expect("a second address");
     shell(
         lab.server(),
         "nft 'table ip cdn { chain edge { type filter hook input priority 0; ip daddr 20.0.0.2 tcp dport != 8080 drop; }; }'",

@@ -29,11 +29,10 @@ pub(super) fn measure(
     let mut lab = Lab::new()?;
     let near = lab.node(NatKind::SymmetricRandom)?;
     let far = lab.node(NatKind::SymmetricRandom)?;
-    let relay = format!("--relay-ip={}", meetpoint_lab::SERVER_ADDRS[0]);
-    let flags: Vec<&str> = args.iter().chain([&relay]).map(String::as_str).chain(UNBOUNDED_FLAGS).collect();
-    let server = Server::on_the_internet_by(program, &lab, &data.join("data"), &flags);
+    let flags: Vec<&str> = args.iter().map(String::as_str).chain(UNBOUNDED_FLAGS).collect();
+    let server = Server::public_by(program, &lab, &data.join("data"), &flags);
     let meter = Meter::new(server.process.id())?;
-    let builder = Node::builder(server.url()).join_token(server.join_token()).port_mapping(false);
+    let builder = Node::builder(server.url()).join_token(server.join_token());
     let [near, far] = [&near, &far].map(runtime_on);
     far.spawn(echo(builder.clone().name("bob")));
     let tally = near.block_on(near.spawn(call(builder.name("alice"), span, meter)))?;

@@ -112,10 +112,11 @@ impl Machines {
 
     fn meetpoint(&self) -> Vec<Process> {
         let (ip, cert, key) = (SERVER_ADDRS[0], self.file("cert.pem"), self.file("key.pem"));
-        let (seed, stun) = (format!("--seed=main@{ip}:8080"), format!("--stun={ip}:3478"));
+        let address = format!("--public={ip}");
+        // All requests come from one address, and the lab has no certificate authority.
         let public =
             ["--public-domain=example.test", "--public-requests-per-source=4096", "--acme-directory=off"];
-        let flags = [&public[..], &[&seed, &stun, "--public-cert", &cert, "--public-key", &key]].concat();
+        let flags = [&public[..], &[&address, "--public-cert", &cert, "--public-key", &key]].concat();
         let server =
             Server::start(self.server.command(&self.program), &self.folder.path().join("data"), &flags);
         let server = Server { http: (ip, 8080).into(), ..server };

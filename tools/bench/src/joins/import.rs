@@ -53,6 +53,7 @@ async fn import(
     started: oneshot::Sender<()>,
     stop: &CancellationToken,
 ) -> Result<f64, HarnessError> {
+    // This runs outside the lab, and must not open ports on a real router.
     let node = Node::builder(url).name("importer").join_token(token).port_mapping(false).start().await?;
     let log = node.logs().open_with("import", Settings::default().max_bytes(LOG_BYTES)).await?;
     let payload = Bytes::from(vec![b'x'; ENTRY_BYTES]);

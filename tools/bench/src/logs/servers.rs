@@ -82,6 +82,7 @@ impl Servers {
     /// Opens a log using a new connection to the server with this index.
     pub(super) async fn connect(&self, server: usize, log: &str) -> Result<Connection, HarnessError> {
         let name = format!("node{}", self.last_node.fetch_add(1, Ordering::Relaxed));
+        // This runs outside the lab, and must not open ports on a real router.
         let node = Node::builder(self.servers[server].url()).name(name).port_mapping(false);
         let node = node.join_token(self.servers[0].join_token()).start().await?;
         Ok(Connection { log: node.logs().open(log).await?, _node: node })
