@@ -1,38 +1,36 @@
 //! The NAT matrix: real nodes behind real NATs of every kind, each kind with each, and the time until they meet.
 //!
-//! In each round as many pairs as there are kinds meet at once, each machine in one pair only, so pairs share nothing but the
-//! processors. Nodes are warm: they know their class and their NAT before one connects to the other. The lab gets enough latency
-//! that each round trip shows in the times, and that latency is measured first.
+//! Each round of each deployment has its own lab. Pairs meet concurrently, each machine in one pair
+//! at a time. Nodes are warm: they know their class and their NAT before one connects to the other.
+//! The lab gets enough latency that each round trip shows in the times, and that latency is
+//! measured first.
 
+mod deployment;
 mod kind;
 mod machines;
 mod meeting;
 mod report;
+mod round;
 
-use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+use std::panic::resume_unwind;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use meetpoint_lab::{Lab, SERVER_ADDRS, SERVER_ADDRS_V6};
-
-use self::machines::Machine;
-use self::meeting::{Pair, Setup, meet};
-use super::HarnessError;
-use super::program::program;
-use meetpoint_test_support::binary::Server;
-use meetpoint_test_support::harness::delay::{SlowSwitch, round_trip};
 use meetpoint_test_support::harness::meter::machine;
 
+use self::round::Round;
+use super::HarnessError;
+use super::program::program;
+
+pub use self::deployment::Deployment;
 pub use self::kind::{Kind, Prospect, prospect};
 pub use self::meeting::Meeting;
-pub use self::report::report;
+pub use self::report::{comparison, report};
 
 const HTTP_PORT: u16 = 8080;
-const STUN_PORT: u16 = 3478;
-
-/// By how much the measured round trip may exceed the one asked for, before anything is measured on it.
-const TOLERANCE: Duration = Duration::from_millis(10);
 
 /// The arguments of `meetpoint-bench matrix`.
 #[derive(Debug, Args)]
@@ -46,6 +44,12 @@ pub struct MatrixArgs {
     /// Only these kinds of access to the network; all without it.
     #[arg(long, value_delimiter = ',', value_name = "KIND")]
     pub only: Vec<Kind>,
+    /// The deployments to measure. If there are several, they are also compared.
+    #[arg(long, value_delimiter = ',', default_value = "public", value_name = "DEPLOYMENT")]
+    pub deployments: Vec<Deployment>,
+    /// How many labs run concurrently. Each lab runs one round of one deployment.
+    #[arg(long, default_value = "1")]
+    pub labs: NonZeroUsize,
     /// Meetpoint's program. Without it the one beside this program.
     #[arg(long, value_name = "PROGRAM")]
     pub meetpoint: Option<PathBuf>,
@@ -55,11 +59,21 @@ pub struct MatrixArgs {
 pub fn run(args: &MatrixArgs) -> Result<(), HarnessError> {
     super::run::prepare()?;
     let program = program(args.meetpoint.as_deref())?;
-    let meetings = measure(&program, args)?;
+    let results = measure(&program, args)?;
+
     println!("{}\n", machine());
-    println!("{}", report(&meetings, Duration::from_millis(args.round_trip)));
-    let broken: Vec<String> =
-        meetings.iter().filter(|meeting| !meeting.is_as_promised()).map(Meeting::to_string).collect();
+    let mut broken = Vec::new();
+    for (deployment, meetings) in &results {
+        println!("{}\n", deployment.description());
+        println!("{}", report(meetings, Duration::from_millis(args.round_trip)));
+
+        let failed = meetings.iter().filter(|meeting| !meeting.is_as_promised(deployment.has_relay()));
+        broken.extend(failed.map(|meeting| format!("{deployment}: {meeting}")));
+    }
+    if results.len() > 1 {
+        println!("{}", comparison(&results));
+    }
+
     if broken.is_empty() {
         return Ok(());
     }
@@ -70,83 +84,29 @@ pub fn run(args: &MatrixArgs) -> Result<(), HarnessError> {
     )))
 }
 
-/// All meetings of all rounds.
-pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeting>, HarnessError> {
+/// Returns the meetings of all rounds, for each deployment.
+pub fn measure(
+    program: &Path,
+    args: &MatrixArgs,
+) -> Result<BTreeMap<Deployment, Vec<Meeting>>, HarnessError> {
     let kinds = if args.only.is_empty() { Kind::all() } else { args.only.clone() };
-    let mut lab = Lab::new()?;
-    lab.enable_ipv6()?;
-    let machines: Vec<[Machine; 2]> =
-        kinds.iter().map(|kind| Machine::two(&mut lab, *kind)).collect::<Result<_, _>>()?;
-    let _slow = slow_down(&lab, &machines, Duration::from_millis(args.round_trip))?;
-    let data = tempfile::tempdir().map_err(HarnessError::io("a directory for the server"))?;
-    let server = serve(&lab, program, &data.path().join("data"));
-    let setup = Setup { program, token: server.join_token() };
-    let mut meetings = Vec::new();
-    for round in 0..args.rounds {
-        for shift in 0..kinds.len() {
-            let pairs: Vec<Pair<'_>> = (0..kinds.len())
-                .map(|first| {
-                    let second = (first + shift) % kinds.len();
-                    Pair {
-                        number: meetings.len() + first,
-                        one: &machines[first][0],
-                        other: &machines[second][1],
-                    }
-                })
-                .collect();
-            let together = std::thread::scope(|scope| {
-                let running: Vec<_> = pairs.iter().map(|pair| scope.spawn(|| meet(&setup, pair))).collect();
-                running.into_iter().map(std::thread::ScopedJoinHandle::join).collect::<Result<Vec<_>, _>>()
-            });
-            let together = together.map_err(|_| HarnessError::Unexpected("a meeting broke".to_owned()))?;
-            for meeting in &together {
-                eprintln!("round {round}: {meeting}");
+    let round_trip = Duration::from_millis(args.round_trip);
+    // The deployments alternate, so that a change in the machine's load affects all of them.
+    let schedule = args.deployments.repeat(args.rounds as usize);
+
+    let mut results = BTreeMap::<_, Vec<_>>::new();
+    for batch in schedule.chunks(args.labs.get()) {
+        // All labs are built first, so that building one does not slow down any meeting.
+        let rounds = batch.iter().map(|deployment| Round::new(program, *deployment, &kinds, round_trip));
+        let mut rounds = rounds.collect::<Result<Vec<_>, _>>()?;
+
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = rounds.iter_mut().map(|round| scope.spawn(move || round.run())).collect();
+            for (deployment, thread) in batch.iter().zip(threads) {
+                let meetings = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+                results.entry(*deployment).or_default().extend(meetings);
             }
-            meetings.extend(together);
-        }
+        });
     }
-    Ok(meetings)
-}
-
-/// Adds the latency, and checks that the lab has the round trip that was asked for.
-fn slow_down(
-    lab: &Lab,
-    machines: &[[Machine; 2]],
-    asked: Duration,
-) -> Result<Option<SlowSwitch>, HarnessError> {
-    if asked.is_zero() {
-        return Ok(None);
-    }
-    let slow = SlowSwitch::replace(lab, asked / 2, None)?;
-    for [Machine { kind, host, .. }, _] in machines {
-        let measured = round_trip(host, kind.server())?;
-        if measured < asked || measured > asked + TOLERANCE {
-            let detail = format!("{kind}: a round trip of {measured:?} instead of {asked:?}");
-            return Err(HarnessError::Unexpected(detail));
-        }
-    }
-    Ok(Some(slow))
-}
-
-/// A server that takes everybody, at both its addresses of either family.
-fn serve(lab: &Lab, program: &std::path::Path, data: &std::path::Path) -> Server {
-    let [first, _] = SERVER_ADDRS;
-    let stun = SERVER_ADDRS.map(IpAddr::from).into_iter().chain(SERVER_ADDRS_V6.map(IpAddr::from));
-    let stun: Vec<String> = stun.map(|ip| SocketAddr::new(ip, STUN_PORT).to_string()).collect();
-    let (stun, seed, relay) = (stun.join(","), format!("main@{first}:{HTTP_PORT}"), first.to_string());
-    let http = format!("[::]:{HTTP_PORT}");
-    let args = [
-        "--http",
-        &http,
-        "--stun",
-        &stun,
-        "--seed",
-        &seed,
-        "--relay-ip",
-        &relay,
-        "--admit-relayed",
-        "--trusted-proxy",
-        "127.0.0.1",
-    ];
-    Server::start(lab.server().command(program), data, &args)
+    Ok(results)
 }

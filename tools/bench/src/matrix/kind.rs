@@ -1,7 +1,7 @@
 //! The kinds of network access in the matrix, and the path that each pair of them allows.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use meetpoint_lab::{NatKind, SERVER_ADDRS, SERVER_ADDRS_V6};
@@ -51,9 +51,10 @@ impl Kind {
         NatKind::ALL.map(Self::Nat).into_iter().chain(others).collect()
     }
 
-    /// The server, as such a node reaches it.
-    pub(super) fn url(self) -> String {
+    /// The server, as such a node reaches it. Kinds that can reach any IPv4 address use `entry`.
+    pub(super) fn url(self, entry: Ipv4Addr) -> String {
         match self {
+            Self::Nat(_) => format!("https://{entry}:{HTTP_PORT}"),
             Self::Ipv6Only => format!("https://[{}]:{HTTP_PORT}", SERVER_ADDRS_V6[0]),
             Self::ReverseProxy => format!("https://{}", SERVER_ADDRS[0]),
             _ => format!("https://{}:{HTTP_PORT}", SERVER_ADDRS[0]),
@@ -82,6 +83,10 @@ impl Kind {
                 Some(NatKind::UdpBlocked)
             }
         }
+    }
+
+    pub(super) fn needs_ipv6_server(self) -> bool {
+        matches!(self, Self::DualStack | Self::Ipv6Only)
     }
 
     pub(super) fn passes_udp(self) -> bool {
@@ -140,9 +145,11 @@ pub fn prospect(one: Kind, other: Kind) -> Prospect {
 
 fn of_nats(one: NatKind, other: NatKind) -> Prospect {
     use NatKind::{
-        AddressRestricted, FullCone, Open, SymmetricBlock, SymmetricRandom, SymmetricSequential, UdpBlocked,
+        AddressDependent, AddressRestricted, FullCone, Open, SymmetricBlock, SymmetricRandom,
+        SymmetricSequential, UdpBlocked,
     };
-    let is_symmetric = |kind| matches!(kind, SymmetricBlock | SymmetricRandom | SymmetricSequential);
+    let is_symmetric =
+        |kind| matches!(kind, AddressDependent | SymmetricBlock | SymmetricRandom | SymmetricSequential);
     // Lets in any port of an address that was sent to.
     let lets_ports_in = |kind| matches!(kind, Open | FullCone | AddressRestricted);
     match (one, other) {

@@ -1,8 +1,11 @@
 //! Connects one pair of nodes and times it.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::{Duration, Instant};
+
+use meetpoint_lab::ProcessError;
 
 use super::kind::{Kind, Prospect, prospect};
 use super::machines::Machine;
@@ -12,8 +15,8 @@ use meetpoint_test_support::binary::Node;
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a first path of any kind.
 const FIRST_PATH_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a pair that has a path by relay is given for a direct one, where its NATs allow one.
-const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A direct path only counts if it is found within this time of the connect call.
+pub(super) const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The wait where the NATs allow no direct path: long enough that an unexpected one would show.
 const NO_UPGRADE_WAIT: Duration = Duration::from_secs(3);
 
@@ -21,6 +24,8 @@ const NO_UPGRADE_WAIT: Duration = Duration::from_secs(3);
 pub(super) struct Setup<'a> {
     pub(super) program: &'a Path,
     pub(super) token: String,
+    /// The servers over which the nodes are spread.
+    pub(super) entries: Vec<Ipv4Addr>,
 }
 
 /// Two hosts that are to meet, each with its kind of access.
@@ -44,11 +49,12 @@ pub struct Meeting {
 }
 
 impl Meeting {
-    /// True if they met, and directly where that can't fail.
-    pub fn is_as_promised(&self) -> bool {
+    /// Whether they met directly where that cannot fail, and otherwise at least via the relay, if
+    /// there is one.
+    pub fn is_as_promised(&self, has_relay: bool) -> bool {
         match prospect(self.one, self.other) {
             Prospect::Direct => self.direct_ms.is_some(),
-            Prospect::Likely | Prospect::Unlikely | Prospect::Relay => self.first_ms.is_some(),
+            Prospect::Likely | Prospect::Unlikely | Prospect::Relay => !has_relay || self.first_ms.is_some(),
         }
     }
 }
@@ -66,22 +72,34 @@ impl fmt::Display for Meeting {
 
 /// Has a pair meet once.
 pub(super) fn meet(setup: &Setup<'_>, pair: &Pair<'_>) -> Meeting {
-    let (one, other) = (format!("one-{}", pair.number), format!("other-{}", pair.number));
-    let start = |side: &Machine, name: &str, args: &[&str]| {
-        Node::start(side.command(setup.program), &side.kind.url(), name, Some(&setup.token), args)
-    };
-    let mut waits = start(pair.other, &other, &["--echo"]);
-    warm_up(&mut waits, pair.other.kind);
-    let mut asks = start(pair.one, &one, &["--settle", "--connect", &other]);
-    warm_up(&mut asks, pair.one.kind);
-    let allowed = prospect(pair.one.kind, pair.other.kind);
-    let (first_ms, direct_ms) = match watch(&mut asks, allowed) {
-        _ if asks.next_event("echo", FIRST_PATH_TIMEOUT).is_err() => (None, None),
-        // A direct path that drops data is left again.
-        (first_ms, _) if ends_relayed(&mut asks) => (first_ms, None),
-        times => times,
-    };
+    let (first_ms, direct_ms) = connect(setup, pair).unwrap_or_else(|error| {
+        eprintln!("{} to {}: {error}", pair.one.kind, pair.other.kind);
+        (None, None)
+    });
     Meeting { one: pair.one.kind, other: pair.other.kind, first_ms, direct_ms }
+}
+
+/// Returns the times of the first path and the first direct path, provided that data is echoed.
+fn connect(setup: &Setup<'_>, pair: &Pair<'_>) -> Result<(Option<f64>, Option<f64>), ProcessError> {
+    let one = format!("one-{}", pair.number);
+    let other = format!("other-{}", pair.number);
+    let start = |side: &Machine, entry: usize, name: &str, args: &[&str]| {
+        let url = side.kind.url(setup.entries[entry % setup.entries.len()]);
+        Node::start(side.command(setup.program), &url, name, Some(&setup.token), args)
+    };
+
+    let mut listener = start(pair.other, pair.number, &other, &["--echo"]);
+    warm_up(&mut listener, pair.other.kind)?;
+    // Without `--settle`, the time would include the node's own NAT discovery.
+    let mut dialer = start(pair.one, pair.number + 1, &one, &["--settle", "--connect", &other]);
+    warm_up(&mut dialer, pair.one.kind)?;
+
+    let (first_ms, direct_ms) = watch(&mut dialer, prospect(pair.one.kind, pair.other.kind));
+    if first_ms.is_some() {
+        dialer.next_event("echo", FIRST_PATH_TIMEOUT)?;
+    }
+    // A direct path that drops data is left again.
+    Ok((first_ms, if ends_relayed(&mut dialer) { None } else { direct_ms }))
 }
 
 /// Whether the last path that a node has reported meanwhile is relayed.
@@ -90,19 +108,18 @@ fn ends_relayed(node: &mut Node) -> bool {
 }
 
 /// Waits until a node has finished its discovery.
-fn warm_up(node: &mut Node, kind: Kind) {
-    node.event_within("classified", WARM_UP_TIMEOUT);
+fn warm_up(node: &mut Node, kind: Kind) -> Result<(), ProcessError> {
+    node.next_event("classified", WARM_UP_TIMEOUT)?;
     if kind.passes_udp() {
-        node.event_within("behavior", WARM_UP_TIMEOUT);
+        node.next_event("behavior", WARM_UP_TIMEOUT)?;
     }
+    Ok(())
 }
 
 /// When the first path was there, and when the first direct one.
 fn watch(node: &mut Node, allowed: Prospect) -> (Option<f64>, Option<f64>) {
-    let (upgrade, mut first) = match allowed {
-        Prospect::Direct | Prospect::Likely => (UPGRADE_TIMEOUT, None),
-        Prospect::Unlikely | Prospect::Relay => (NO_UPGRADE_WAIT, None),
-    };
+    let upgrade = if allowed == Prospect::Relay { NO_UPGRADE_WAIT } else { UPGRADE_TIMEOUT };
+    let mut first = None;
     let mut until = Instant::now() + FIRST_PATH_TIMEOUT;
     loop {
         let left = until.saturating_duration_since(Instant::now());
@@ -113,7 +130,7 @@ fn watch(node: &mut Node, allowed: Prospect) -> (Option<f64>, Option<f64>) {
             until = Instant::now() + upgrade;
         }
         if path["kind"] == "direct" {
-            return (first, elapsed);
+            return (first, elapsed.filter(|ms| *ms <= UPGRADE_TIMEOUT.as_secs_f64() * 1e3));
         }
     }
 }

@@ -1,11 +1,12 @@
 //! Meetings as Markdown.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use super::deployment::Deployment;
 use super::kind::{Kind, Prospect, prospect};
-use super::meeting::Meeting;
+use super::meeting::{Meeting, UPGRADE_TIMEOUT};
 
 /// A table with a row for each kind that connects and a column for each kind that is connected to, and a summary.
 pub fn report(meetings: &[Meeting], round_trip: Duration) -> String {
@@ -26,6 +27,46 @@ pub fn report(meetings: &[Meeting], round_trip: Duration) -> String {
     }
     let _ = write!(text, "\n{}", summary(meetings, round_trip));
     text
+}
+
+/// A table with a row for each deployment, followed by the pairs that were not always direct.
+pub fn comparison(results: &BTreeMap<Deployment, Vec<Meeting>>) -> String {
+    let baseline = results.get(&Deployment::TwoAddresses).map_or(0, |meetings| direct_times(meetings).len());
+    let mut text = format!(
+        "| Deployment | Direct within {} s | Ratio to two addresses | Median time to a direct path |\n\
+         |---|---:|---:|---:|\n",
+        UPGRADE_TIMEOUT.as_secs()
+    );
+
+    for (deployment, meetings) in results {
+        let times = direct_times(meetings);
+        let ratio = match baseline {
+            0 => String::new(),
+            _ => format!("{:.3}", times.len() as f64 / baseline as f64),
+        };
+        let median = quantile(&times, 0.5).map(|ms| format!("{ms:.0} ms")).unwrap_or_default();
+        let _ =
+            writeln!(text, "| {deployment} | {} of {} | {ratio} | {median} |", times.len(), meetings.len());
+    }
+
+    for (deployment, meetings) in results {
+        let mut misses = BTreeMap::<_, usize>::new();
+        for meeting in meetings.iter().filter(|meeting| meeting.direct_ms.is_none()) {
+            *misses.entry((meeting.one, meeting.other)).or_default() += 1;
+        }
+
+        if !misses.is_empty() {
+            let _ = writeln!(text, "\nNot direct with {deployment}:\n");
+        }
+        for ((one, other), count) in misses {
+            let _ = writeln!(text, "* {count} x {one} to {other}");
+        }
+    }
+    text
+}
+
+fn direct_times(meetings: &[Meeting]) -> Vec<f64> {
+    meetings.iter().filter_map(|meeting| meeting.direct_ms).collect()
 }
 
 /// How many were direct, where not all were, and the median time to the path.
@@ -55,6 +96,12 @@ fn summary(meetings: &[Meeting], round_trip: Duration) -> String {
     let mut text = String::new();
     let connected = meetings.iter().filter(|meeting| meeting.first_ms.is_some()).count();
     let _ = writeln!(text, "* connected: {connected} of {}", meetings.len());
+
+    let direct = direct_times(meetings).len();
+    let percent = 100.0 * direct as f64 / meetings.len() as f64;
+    let seconds = UPGRADE_TIMEOUT.as_secs();
+    let _ = writeln!(text, "* direct within {seconds} s: {direct} of {} ({percent:.0}%)", meetings.len());
+
     for (kind, words) in [
         (Prospect::Direct, "where a direct path is certain"),
         (Prospect::Likely, "where one is likely"),
