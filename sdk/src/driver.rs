@@ -27,6 +27,7 @@ mod outputs;
 mod power;
 mod probe;
 mod relay_stream;
+mod reopen;
 mod routes;
 mod servers;
 mod usage;
@@ -57,6 +58,7 @@ use leases::Leases;
 use meet::Meet;
 use probe::{Probe, ProbeDatagram};
 use relay_stream::StreamEvent;
+use reopen::Reopening;
 use routes::Routes;
 use usage::{PathActivity, Usage};
 
@@ -166,6 +168,8 @@ pub(crate) struct Driver {
     pass_error: Option<String>,
     /// `None` once the router's mapping is being removed.
     portmap: Option<PortMap>,
+    wants_port_mapping: bool,
+    reopening: Reopening,
     meet: Meet,
     ended: bool,
 }
@@ -178,10 +182,7 @@ impl Driver {
         let (stream_events, streamed) = mpsc::channel(STUN_BATCH);
         let (data_channel_reporter, data_channel_reports) = mpsc::channel(STUN_BATCH);
         let (passes, fetched) = mpsc::channel(1);
-        let port = parts.mux.local_addrs().find(SocketAddr::is_ipv4).map_or(0, |addr| addr.port());
-        let (portmap, task) = PortMap::new(port, parts.port_lease, Arc::clone(&parts.egress));
-        // A node works without a port mapping.
-        tasks.spawn_isolated("port mapping", task);
+        let portmap = reopen::start_portmap(&parts, &tasks);
         let meet = Meet::new(&parts.quic, acceptor, parts.cancel.child_token(), &tasks);
         Self {
             parts,
@@ -217,6 +218,8 @@ impl Driver {
             pass_error: None,
             fetched,
             portmap: Some(portmap),
+            wants_port_mapping: false,
+            reopening: Reopening::default(),
             meet,
             ended: false,
         }
@@ -299,6 +302,7 @@ impl Driver {
                     self.feed(Input::Mapped { addrs: mapped.into_iter().collect() });
                 }
                 event = self.meet.next() => self.met(event),
+                () = self.parts.mux.retired() => self.reopening.schedule(Instant::now()),
                 () = watch.changed() => self.refresh_interfaces(),
                 () = self.parts.mux.paths().wait_for_activity(), if !usage.is_watching() => {
                     readings.reset();
@@ -321,11 +325,13 @@ impl Driver {
             self.idle.poll_timeout(),
             self.connects.poll_timeout(),
             self.rooms_due,
+            self.reopening.due,
         ];
         due.into_iter().flatten().min()
     }
 
     fn handle_timeout(&mut self, now: Instant) {
+        self.reopen_sockets(now);
         self.parts.agent.handle_timeout(now);
         self.meet.handle_timeout(now);
         if self.rooms_due.is_some_and(|due| due <= now) {

@@ -11,4 +11,5 @@ pub(crate) mod mux;
 pub(crate) mod paths;
 pub(crate) mod pieces;
 pub(crate) mod punch_sockets;
+pub(crate) mod receive;
 pub(crate) mod relay;

@@ -37,5 +37,6 @@ mod roam;
 mod seeds;
 mod self_test;
 mod servers;
+mod stale_nat;
 mod traces;
 mod wireguard;

@@ -19,6 +19,7 @@
 //! * `offers` tells the server which services the node provides.
 //! * `pages` supports nodes in web browsers.
 //! * `recovery` restores paths after an outage.
+//! * `stale_socket` decides when to replace the main socket.
 //! * `power` saves power while the node is idle, dormant or suspended.
 
 mod access;
@@ -38,6 +39,7 @@ mod relays;
 mod rendezvous;
 mod requests;
 mod sites;
+mod stale_socket;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -72,6 +74,7 @@ use power::PowerState;
 use rendezvous::Rendezvous;
 pub use rendezvous::Serving;
 use sites::{RelayList, Sites};
+use stale_socket::StaleSocket;
 
 /// Announced peers whose arrival is noticed; a server announces 100.
 const MAX_PRESENT_PEERS: usize = 1_024;
@@ -89,6 +92,7 @@ enum Timer {
     NewAddress,
     Relay,
     Survey,
+    StaleSocket,
     Introducers,
     Leases,
     Detours,
@@ -115,6 +119,7 @@ pub struct Agent {
     rate_limit_reported_at: Option<Instant>,
     relay_list: RelayList,
     survey: Survey,
+    stale_socket: StaleSocket,
     /// The candidates that were last sent to the server.
     reported_candidates: Option<ReportedCandidates>,
     /// The application's latest report on its cluster layer, if it has one.
@@ -186,6 +191,7 @@ impl Agent {
             rate_limit_reported_at: None,
             relay_list: RelayList::default(),
             survey: Survey::default(),
+            stale_socket: StaleSocket::default(),
             reported_candidates: None,
             member_report: None,
             offers: Offers::default(),
@@ -382,6 +388,7 @@ impl Agent {
                 Timer::NewAddress => self.review_paths(now),
                 Timer::Relay => self.run_relays(now),
                 Timer::Survey => self.run_survey(now),
+                Timer::StaleSocket => self.test_socket(now),
                 Timer::Introducers => self.look_for_introducers(now),
                 Timer::Leases => self.leases.handle_timeout(&mut self.env, now),
                 Timer::Detours => self.look_for_detours(now),
@@ -420,6 +427,7 @@ impl Agent {
             return;
         }
         self.review_power(now);
+        self.review_socket(now);
         self.review_urgency(now);
         self.timers.set(Timer::Control, self.control.poll_timeout());
         self.timers.set(Timer::Nat, self.nat.poll_timeout());
@@ -555,6 +563,9 @@ impl Agent {
 
     fn datagram(&mut self, now: Instant, socket: Socket, source: SocketAddr, payload: &[u8]) {
         let source = addr::unmap(source);
+        if let (Socket::Main, Some(quiet)) = (socket, &mut self.env.quiet) {
+            quiet.on_received(source);
+        }
         if payload.first().is_some_and(|first| is_channel_data(*first)) {
             return match self.relays.at(socket, source).read_channel(socket, source, payload) {
                 Some((pair, data)) => self.on_relayed_data(now, pair, data),
@@ -573,7 +584,10 @@ impl Agent {
         let pair = |base| CandidatePair { base, remote: source };
         let (env, network) = (&mut self.env, &self.network);
         match (socket, datagram.class()) {
-            (Socket::Survey | Socket::Stream(_), _) => self.survey.answered(now, env, datagram.id(), source),
+            (Socket::Survey | Socket::Stream(_), _) => {
+                self.survey.answered(now, env, datagram.id(), source);
+                self.stale_socket.on_response(now, datagram.id(), source);
+            }
             (Socket::Probe, _) => self.nat.probe_heard(env, network, now, source, &datagram),
             (Socket::Extra(number), Class::Request) if self.budget.sockets.is_open(number) => {
                 self.handle_check(now, pair(Base::Extra(number)), &datagram);

@@ -487,6 +487,12 @@ pub enum Output {
     },
     /// Drop the survey socket.
     CloseSurvey,
+    /// Replace the main socket, because it gets no responses although a fresh port does. Use a new
+    /// port unless the user has chosen one, and report it with [`Input::Interfaces`].
+    ReplaceSocket {
+        /// The STUN server that does not respond. Only the socket that sends to it is affected.
+        server: SocketAddr,
+    },
     /// Open a stream to the relay that [`Agent::relay_access`](crate::Agent::relay_access)
     /// describes, and respond with [`Input::Stream`].
     OpenStream {

@@ -1,6 +1,8 @@
 //! State shared by all parts of the agent: the configuration, the output queue, the random number
 //! generator and the counters.
 
+mod quiet;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
@@ -17,6 +19,7 @@ use crate::counters::Counters;
 use crate::keepalive::Keepalive;
 use crate::route::Route;
 use crate::stun::TransactionId;
+pub(crate) use quiet::QuietPeriod;
 
 /// The environment that all parts of the agent share.
 pub(crate) struct Env {
@@ -43,6 +46,8 @@ pub(crate) struct Env {
     pub(crate) is_page: bool,
     /// Whether the node has joined on its current control connection.
     pub(crate) has_session: bool,
+    /// Set while the node waits for stale NAT entries to expire.
+    pub(crate) quiet: Option<QuietPeriod>,
     last_allocation: u32,
     last_stream: u32,
     outputs: VecDeque<Output>,
@@ -98,6 +103,7 @@ impl Env {
             is_resting: false,
             is_page: false,
             has_session: false,
+            quiet: None,
             last_allocation: 0,
             last_stream: 0,
             outputs: VecDeque::new(),
@@ -144,6 +150,10 @@ impl Env {
         payload: Vec<u8>,
         ttl: Option<u8>,
     ) {
+        if socket == Socket::Main && self.quiet.as_mut().is_some_and(|quiet| quiet.suppresses(now, to)) {
+            return;
+        }
+
         if matches!(socket, Socket::Main | Socket::Extra(_)) {
             self.sent.note(now, to.ip());
         }

@@ -138,6 +138,11 @@ impl Nat {
         self.observer(server).map(Observer::is_responsive)
     }
 
+    /// Returns the servers to which the main socket's requests are timing out.
+    pub(crate) fn silent_servers(&self) -> impl Iterator<Item = SocketAddr> {
+        self.all_observers().filter(|observer| observer.is_unresponsive()).map(Observer::server)
+    }
+
     /// Whether a request to a STUN server is due or under way.
     pub(crate) fn has_pending_request(&self, now: Instant) -> bool {
         self.all_observers().any(|observer| observer.has_pending_request(now))

@@ -86,6 +86,12 @@ impl Network {
         ports(self) == ports(other) && self.interfaces.iter().all(|own| other.interfaces.contains(own))
     }
 
+    /// Returns whether a socket has moved to another port since `before`.
+    pub(crate) fn has_changed_port(&self, before: &Self) -> bool {
+        let differs = |ipv6| self.port(ipv6).zip(before.port(ipv6)).is_some_and(|(new, old)| new != old);
+        differs(false) || differs(true)
+    }
+
     /// Whether this network has an address that the other has not.
     pub(crate) fn has_more_than(&self, other: &Self) -> bool {
         self.interfaces.iter().any(|interface| !other.has_ip(interface.ip))

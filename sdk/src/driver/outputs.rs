@@ -41,9 +41,11 @@ impl Driver {
                     self.feed(Input::SocketsOpened { first, count });
                 }
                 Output::CloseSockets { keep } => self.parts.mux.punch_sockets().close_others(&keep),
+                Output::ReplaceSocket { server } => self.parts.mux.retire_stale(server),
                 Output::MapPort { wanted } => {
+                    self.wants_port_mapping = wanted && self.parts.maps_port;
                     if let Some(portmap) = &self.portmap {
-                        portmap.want(wanted && self.parts.maps_port);
+                        portmap.want(self.wants_port_mapping);
                     }
                 }
                 Output::TraceRoute { number, to, payload, most } => {

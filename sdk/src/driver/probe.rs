@@ -14,6 +14,7 @@ use web_time::Instant;
 
 use crate::network::egress::{Egress, fresh_socket};
 use crate::network::udp::{SockRef, UdpSocket};
+use crate::socket::receive::receive;
 use crate::tasks::Tasks;
 
 /// Larger than any STUN answer, which a network without fragments bounds.
@@ -76,9 +77,7 @@ impl Probe {
 
 async fn read(socket: Arc<UdpSocket>, number: u64, datagrams: mpsc::Sender<ProbeDatagram>) {
     let mut buffer = vec![0; MAX_DATAGRAM_LEN];
-    loop {
-        // An error is a late ICMP report about something sent; the next read goes on.
-        let Ok((len, source)) = socket.recv_from(&mut buffer).await else { continue };
+    while let Some((len, source)) = receive(&socket, &mut buffer).await {
         let datagram =
             ProbeDatagram { number, source, bytes: buffer[..len].into(), received: Instant::now() };
         if datagrams.send(datagram).await.is_err() {

@@ -22,6 +22,8 @@ mod jumbo;
 mod linger;
 mod paths;
 mod protocols;
+#[cfg(target_os = "linux")]
+mod replacement;
 
 /// Nothing here takes a second; what has not happened by now never will.
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);

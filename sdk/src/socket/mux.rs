@@ -16,6 +16,7 @@
 //! **Socket errors are never returned to QUIC**, because they would close a connection or the whole
 //! endpoint. If a network becomes unreachable, the agent replaces the path, and QUIC retransmits
 //! the data that was lost in the meantime. The only error that is propagated is a runtime shutdown.
+//! A socket that keeps failing is [replaced](replace).
 
 use std::fmt;
 use std::future::Future;
@@ -44,6 +45,7 @@ use super::last_packet;
 use super::paths::{PathTable, Route, Sources, SyntheticAddr};
 use super::pieces::Pieces;
 use super::punch_sockets::{PunchSockets, ReceivedDatagram};
+use super::receive::MAX_READ_FAILURES;
 use super::relay::{self, ReceiveQueue, StreamQueues};
 use crate::network::egress::Egress;
 use crate::network::udp::SockRef;
@@ -54,6 +56,7 @@ mod early;
 mod family;
 mod forwarded;
 mod head_start;
+mod replace;
 mod stats;
 mod unbatch;
 
@@ -63,6 +66,7 @@ pub(crate) use family::BindError;
 use family::{Family, host_has_ipv6};
 pub(crate) use head_start::Evidence;
 use head_start::HeadStarts;
+use replace::{Fault, Waiters};
 use stats::Counters;
 pub use stats::SocketStats;
 use unbatch::Unbatcher;
@@ -110,6 +114,7 @@ pub(crate) struct Mux {
     v6_first: AtomicBool,
     /// Whether the sockets have moved to another runtime.
     has_moved: AtomicBool,
+    waiters: Waiters,
 }
 
 impl Mux {
@@ -160,6 +165,7 @@ impl Mux {
             local: SyntheticAddr::of(local),
             v6_first: AtomicBool::new(false),
             has_moved: AtomicBool::new(false),
+            waiters: Waiters::default(),
         };
         Ok((Arc::new(mux), receiver))
     }
@@ -259,8 +265,13 @@ impl Mux {
     /// ready QUIC would try again and again.
     async fn writable(self: Arc<Self>) -> io::Result<()> {
         for family in self.families() {
+            let retired = self.waiters.writers.notified();
             if let Ok(socket) = family.socket() {
-                socket.writable().await?;
+                tokio::select! {
+                    biased;
+                    outcome = socket.writable() => outcome?,
+                    () = retired => {}
+                }
             }
         }
         Ok(())
@@ -357,6 +368,8 @@ impl Mux {
         if let Poll::Ready(messages) = self.relayed.poll(cx, bufs, meta) {
             return Poll::Ready(Ok(messages));
         }
+
+        self.waiters.reader.register(cx.waker());
         let Some(v6) = &self.v6 else {
             return self.poll_family(&self.v4, cx, bufs, meta);
         };
@@ -378,10 +391,12 @@ impl Mux {
         metas: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
         let Ok(socket) = family.socket() else { return Poll::Pending };
+        let mut last_error = io::ErrorKind::WouldBlock.into();
         for _ in 0..MAX_FAILED_READS {
             ready!(socket.poll_recv_ready(cx))?;
             match family.try_receive(buffers, metas) {
                 Ok(messages) => {
+                    family.clear_read_failures();
                     self.sort_batch(&mut buffers[..messages], &mut metas[..messages]);
                     return Poll::Ready(Ok(messages));
                 }
@@ -390,8 +405,14 @@ impl Mux {
                 Err(error) => {
                     count(&self.counters.receive_failed, 1);
                     tracing::trace!(%error, "receive failed");
+                    last_error = error;
                 }
             }
+        }
+
+        // `WouldBlock` counts too, because a socket that was shut down is reported as ready forever.
+        if family.add_read_failures(MAX_FAILED_READS) >= MAX_READ_FAILURES {
+            self.retire(family, Fault::Unreadable(last_error));
         }
         cx.waker().wake_by_ref();
         Poll::Pending

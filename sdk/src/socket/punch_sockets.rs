@@ -22,6 +22,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use web_time::Instant;
 
 use super::demux::StunDatagram;
+use super::receive::receive;
 use crate::network::egress::{Egress, fresh_socket};
 use crate::network::udp::{SockRef, UdpSocket};
 use crate::tasks::Tasks;
@@ -153,9 +154,7 @@ async fn read(
     quic: mpsc::Sender<ReceivedDatagram>,
 ) {
     let mut buffer = vec![0; MAX_DATAGRAM_LEN];
-    loop {
-        // An error is a late ICMP report about something sent; the next read goes on.
-        let Ok((len, source)) = socket.recv_from(&mut buffer).await else { continue };
+    while let Some((len, source)) = receive(&socket, &mut buffer).await {
         let bytes: Box<[u8]> = buffer[..len].into();
         // If the receiver is behind, the datagram is dropped.
         if stun::is_stun(&bytes) {

@@ -74,6 +74,8 @@ impl World {
                     self.push(Duration::ZERO, Arrival::ProbeOpened { node: index });
                 }
                 Output::OpenSurvey { .. } => self.nodes[index].open_survey(),
+                // Simulated nodes have fixed ports.
+                Output::ReplaceSocket { .. } => {}
                 Output::CloseSurvey => self.nodes[index].survey = None,
                 Output::CloseProbe => self.nodes[index].probe = None,
                 Output::Path { peer, path } => {

@@ -104,6 +104,7 @@ impl Agent {
     /// Handles the loss of the session by stopping everything that depends on the server.
     pub(super) fn on_session_ended(&mut self, now: Instant) {
         self.env.has_session = false;
+        self.env.quiet = None;
         self.reset_power();
         self.nat.stop(&mut self.env);
         self.leases.server_lost();
@@ -291,12 +292,14 @@ impl Agent {
 
         let has_lost_address = self.network.has_more_than(&network);
         let has_gained_address = network.has_gained_address(&self.network);
+        let has_changed_port = network.has_changed_port(&self.network);
         self.network = network;
+        self.env.quiet = None;
 
-        if has_gained_address {
+        if has_gained_address || has_changed_port {
             self.review_paths_soon(now);
         }
-        if has_lost_address {
+        if has_lost_address || has_changed_port {
             self.rendezvous.moved();
             // A candidate pair may have been using the lost address.
             self.feed_paths(now, || path::Input::Revalidate);

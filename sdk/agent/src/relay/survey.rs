@@ -88,6 +88,11 @@ impl Survey {
         self.round.is_none() && (has_new || self.due_at.is_none_or(|at| at <= now))
     }
 
+    /// Returns whether a round is using the survey socket.
+    pub(crate) fn has_socket(&self) -> bool {
+        self.round.as_ref().is_some_and(|round| !round.over_streams)
+    }
+
     pub(crate) fn start(
         &mut self,
         now: Instant,

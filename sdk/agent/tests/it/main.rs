@@ -18,3 +18,4 @@ mod relay;
 mod rig;
 mod roam;
 mod servers;
+mod stale_socket;

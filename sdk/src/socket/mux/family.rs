@@ -8,13 +8,16 @@ use std::fmt;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use quinn::udp::{RecvMeta, Transmit, UdpSocketState};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use thiserror::Error;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
+
+use super::replace::Fault;
 
 /// Kernel buffers asked for, in bytes: 10 ms at 1.6 Gbit/s. The system may grant less.
 const SOCKET_BUFFER_LEN: usize = 2 << 20;
@@ -31,11 +34,16 @@ pub(crate) struct BindError {
 
 /// One address family's socket.
 pub(super) struct Family {
-    /// `None` once it is closed.
+    /// `None` once it is closed, and while it is being replaced.
     socket: RwLock<Option<Arc<UdpSocket>>>,
     /// `None` for a plain socket.
     state: Option<UdpSocketState>,
-    local: SocketAddr,
+    local: Mutex<SocketAddr>,
+    /// The address that the user asked for. Its port is 0 unless the port is fixed.
+    requested: SocketAddr,
+    /// Set while the socket is waiting for a successor.
+    fault: Mutex<Option<Fault>>,
+    read_failures: AtomicUsize,
 }
 
 impl Family {
@@ -61,11 +69,18 @@ impl Family {
             .ok();
         let io = UdpSocket::from_std(socket.into())?;
         let local = io.local_addr()?;
-        Ok(Self { socket: RwLock::new(Some(Arc::new(io))), state, local })
+        Ok(Self {
+            socket: RwLock::new(Some(Arc::new(io))),
+            state,
+            local: Mutex::new(local),
+            requested: addr,
+            fault: Mutex::new(None),
+            read_failures: AtomicUsize::new(0),
+        })
     }
 
     pub(super) fn local_addr(&self) -> Option<SocketAddr> {
-        Some(self.local)
+        Some(*self.local.lock())
     }
 
     /// The socket, for the time of one call.
@@ -85,6 +100,50 @@ impl Family {
 
     pub(super) fn close(&self) {
         *self.socket.write() = None;
+    }
+
+    /// Closes the socket until [`Self::reopen`] is called.
+    pub(super) fn retire(&self, fault: Fault) {
+        let mut pending = self.fault.lock();
+        if self.socket.write().take().is_some() {
+            *pending = Some(fault);
+        }
+    }
+
+    /// Opens a successor if the socket has been retired.
+    pub(super) fn reopen(&self, is_port_lost: bool) -> Result<(), BindError> {
+        let mut fault = self.fault.lock();
+        let Some(cause) = &*fault else { return Ok(()) };
+
+        let old = *self.local.lock();
+        let keeps_port = matches!(cause, Fault::Unreadable(_)) && !is_port_lost;
+        let successor = Self::bind(if keeps_port { old } else { self.requested })?;
+        let new = successor.local.into_inner();
+        tracing::warn!(%old, %new, %cause, "replaced a UDP socket that stopped working");
+
+        // `state` describes the system's capabilities, so it also applies to the successor.
+        self.clear_read_failures();
+        *self.local.lock() = new;
+        *self.socket.write() = successor.socket.into_inner();
+        *fault = None;
+        Ok(())
+    }
+
+    /// Records failed reads, and returns their total since the last datagram.
+    pub(super) fn add_read_failures(&self, failures: usize) -> usize {
+        self.read_failures.fetch_add(failures, Ordering::Relaxed) + failures
+    }
+
+    pub(super) fn clear_read_failures(&self) {
+        self.read_failures.store(0, Ordering::Relaxed);
+    }
+
+    /// Substitutes an unconnected TCP socket, which is always ready but can never be read.
+    #[cfg(all(test, target_os = "linux"))]
+    pub(super) fn invalidate(&self) {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        socket.set_nonblocking(true).unwrap();
+        *self.socket.write() = Some(Arc::new(UdpSocket::from_std(socket.into()).unwrap()));
     }
 
     /// Sends without waiting. The caller has asked the gate.
@@ -128,7 +187,7 @@ impl Family {
 
 impl fmt::Debug for Family {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Family({})", self.local)
+        write!(f, "Family({})", self.local.lock())
     }
 }
 

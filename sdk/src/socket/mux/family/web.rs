@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use quinn::udp::{RecvMeta, Transmit};
 
+use super::replace::Fault;
 use crate::network::udp::UdpSocket;
 
 /// The largest batch that quinn builds. Relay streams and data channels split batches again.
@@ -35,6 +36,18 @@ impl Family {
     }
 
     pub(super) fn close(&self) {}
+
+    pub(super) fn retire(&self, _: Fault) {}
+
+    pub(super) fn reopen(&self, _: bool) -> Result<(), BindError> {
+        Ok(())
+    }
+
+    pub(super) fn add_read_failures(&self, _: usize) -> usize {
+        0
+    }
+
+    pub(super) fn clear_read_failures(&self) {}
 
     pub(super) fn try_send(&self, _: &Transmit<'_>) -> io::Result<()> {
         Err(ErrorKind::Unsupported.into())
