@@ -7,6 +7,7 @@ mod lease;
 mod output;
 mod room;
 mod seeds;
+mod suspicion;
 mod view;
 
 pub use event::{Event, TicketSide};
@@ -18,6 +19,7 @@ pub use lease::{Author, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseT
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};
 pub use room::{BanTarget, Departure, RemovalPreview, RoomBan, RoomBanKey, RoomChange};
 pub use seeds::{LinkedSeed, RelayRoundTrip, Seeds, seed_relay_id, server_relay_id};
+pub use suspicion::{StunHost, Suspicion, Symptom};
 pub use view::{
     Census, Forecast, MemberState, MemberView, NotAnnounced, PairAttempt, PathView, PeerView, PresenceView,
     RefusedView,

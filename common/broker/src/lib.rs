@@ -81,6 +81,7 @@ mod round_trips;
 mod sites;
 mod source;
 mod state;
+mod suspicions;
 mod tickets;
 mod views;
 mod wall;
@@ -98,8 +99,8 @@ pub use api::{
     Disconnect, Event, Forecast, HolderOrder, HolderReport, Input, LeaseAct, LeaseChange, LeaseChanged,
     LeaseHolder, LeaseTaker, LinkedSeed, MemberState, MemberView, NotAnnounced, Output, PairAttempt,
     PathView, PeerView, PresenceView, RefusedView, RelayAccess, RelayRoundTrip, RemovalPreview, RoomBan,
-    RoomBanKey, RoomChange, SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide, TokenProof,
-    seed_relay_id, server_relay_id,
+    RoomBanKey, RoomChange, SecretProof, Seeds, Site, Stamp, StunCredential, StunHost, Suspicion, Symptom,
+    TicketSide, TokenProof, seed_relay_id, server_relay_id,
 };
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};
 pub use keepalive::{Keepalive, KeepaliveAction, KeepaliveTiming};
@@ -118,7 +119,7 @@ use pairs::Pairs;
 use returns::Returns;
 use round_trips::RoundTrips;
 use source::Sources;
-use state::{ClassCounts, Cluster, Conn, Phase, Presence, Ticket, Timer};
+use state::{ClassCounts, Cluster, Conn, Phase, Presence, SilentJoin, Ticket, Timer};
 
 /// The state machine of a rendezvous server. The [crate] documentation describes its model.
 #[derive(Debug)]
@@ -155,8 +156,8 @@ pub struct Broker {
     pairs: Pairs,
     /// The behavior of NATs, for the next nodes behind them.
     hints: Hints,
-    /// The last proxy that was seen to rewrite the source of datagrams to the STUN server.
-    udp_proxy: Option<IpAddr>,
+    /// The most recent rejections of nodes that were never observed, newest first.
+    silent_joins: VecDeque<SilentJoin>,
     timers: Timers<Timer>,
     outputs: VecDeque<Output>,
 }
@@ -187,7 +188,7 @@ impl Broker {
             sources: Sources::default(),
             pairs: Pairs::default(),
             hints: Hints::default(),
-            udp_proxy: None,
+            silent_joins: VecDeque::new(),
             timers: Timers::new(),
             outputs: VecDeque::new(),
         }
@@ -225,8 +226,8 @@ impl Broker {
                 self.handle_observation(now, presence, addr::unmap(source));
             }
             Input::Claimed { presence, source } => self.handle_claim(now, presence, addr::unmap(source)),
-            Input::ObservedBySeed { cluster, presence, source } => {
-                self.handle_seed_observation(now, &cluster, presence, addr::unmap(source));
+            Input::ObservedBySeed { seed, cluster, presence, source } => {
+                self.handle_seed_observation(now, &cluster, seed, presence, addr::unmap(source));
             }
             Input::Seeds { cluster, seeds } => self.set_seeds(now, &cluster, *seeds),
             Input::Allocated { presence, relayed } => self.allocated(now, presence, relayed),

@@ -16,27 +16,20 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
-use meetpoint_proto::{ClusterName, EffectiveNetwork, PresenceId, addr};
+use meetpoint_proto::{ClusterName, EffectiveNetwork, PresenceId, SeedName, addr};
 
 use crate::Broker;
 use crate::api::ConnId;
-use crate::source::same_site;
-use crate::state::{Mapping, Observation, Presence, Proof};
+use crate::state::{Mapping, Observation, Proof};
 
 impl Broker {
-    /// Returns the address of a proxy that rewrites the source address of datagrams sent to the
-    /// STUN server, if one has been detected.
-    #[must_use]
-    pub fn udp_proxy(&self) -> Option<IpAddr> {
-        self.udp_proxy
-    }
-
     /// Handles an authenticated Binding request that this server received from `source`.
     pub(crate) fn handle_observation(&mut self, now: Instant, presence: PresenceId, source: SocketAddr) {
         let Some(&conn) = self.presences.get(&presence) else { return };
         let mappings = |broker: &Self| broker.presence(conn).map(|member| member.observed.clone());
         let before = mappings(self);
 
+        self.note_stun_source(now, conn, None, source.ip());
         if addr::is_public(source.ip()) {
             self.record_observation(now, conn, source, Observation::ByServer);
         } else if let Some(public) = self.presumed_public_addr(conn, source) {
@@ -44,7 +37,6 @@ impl Broker {
         } else {
             self.record_observation(now, conn, source, Observation::Private);
         }
-        self.detect_udp_proxy(conn, source.ip());
 
         // If nothing has changed, further reports of the same address are redundant.
         if mappings(self) == before {
@@ -85,13 +77,19 @@ impl Broker {
         &mut self,
         now: Instant,
         cluster: &ClusterName,
+        seed: SeedName,
         presence: PresenceId,
         source: SocketAddr,
     ) {
         let Some(&conn) = self.presences.get(&presence) else { return };
 
         let is_member = self.presence(conn).is_some_and(|member| member.cluster == *cluster);
-        if is_member && addr::is_public(source.ip()) {
+        if !is_member {
+            return;
+        }
+
+        self.note_stun_source(now, conn, Some(seed), source.ip());
+        if addr::is_public(source.ip()) {
             self.record_observation(now, conn, source, Observation::BySeed);
         }
     }
@@ -104,36 +102,11 @@ impl Broker {
         let public = seeds.own.iter().find(|ip| ip.is_ipv4())?;
 
         let is_in_lan = seeds.lans.iter().any(|lan| lan.contains(&private));
-        if !is_in_lan || !is_in_member_subnet(self.presence(conn)?, source.ip()) {
+        if !is_in_lan || !self.presence(conn)?.is_in_subnet(source.ip()) {
             return None;
         }
 
         Some(SocketAddr::new(*public, source.port()))
-    }
-
-    /// Detects a UDP proxy in front of the STUN server.
-    ///
-    /// If a member on the internet is observed at a private address outside its own subnets, its
-    /// datagrams must have passed through a proxy.
-    fn detect_udp_proxy(&mut self, conn: ConnId, newest: IpAddr) {
-        let Some(presence) = self.presence(conn) else { return };
-        if presence.is_inside {
-            return;
-        }
-
-        let observed_ips = || presence.mappings().map(|addr| addr.ip()).chain([newest]);
-        let Some(private) =
-            observed_ips().find(|ip| !addr::is_public(*ip) && !is_in_member_subnet(presence, *ip))
-        else {
-            return;
-        };
-
-        let other_family = observed_ips().filter(|ip| ip.is_ipv4() != private.is_ipv4());
-        let control_ip = self.conns.get(&conn).map(|state| state.source.ip());
-        let is_on_internet = other_family.chain(control_ip).chain([presence.local_ip]).any(addr::is_public);
-        if is_on_internet {
-            self.udp_proxy = Some(private);
-        }
     }
 
     /// Records `source` as a member's observed address. Does nothing if the member already has a
@@ -194,14 +167,4 @@ impl Broker {
         self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
     }
-}
-
-/// Returns whether `ip` is in the same /24 or /64 as one of the member's local addresses. Such an
-/// address belongs to the member itself or to a router that hairpins its traffic.
-fn is_in_member_subnet(presence: &Presence, ip: IpAddr) -> bool {
-    let mut own = presence.hosts.iter().map(SocketAddr::ip).chain([presence.local_ip]);
-    own.any(|own| match (own, ip) {
-        (IpAddr::V4(own), IpAddr::V4(ip)) => own.octets()[..3] == ip.octets()[..3],
-        _ => same_site(own, ip),
-    })
 }

@@ -153,7 +153,7 @@ impl Broker {
         let sides = [(asker, target), (target, asker)].map(|(of, to)| Side {
             node: of.node,
             class: of.class.map(|found| found.class),
-            behavior: of.behavior,
+            behavior: of.credible_behavior(),
             offered: self.candidates_for(effective, of, to).iter().map(|candidate| candidate.kind).collect(),
         });
         let cluster = asker.cluster.clone();

@@ -48,6 +48,10 @@ impl Broker {
             }
         };
         self.note_refused(now, conn, &cluster, node, refusal);
+
+        if refusal.code == Code::Unreachable {
+            self.note_silent_join(now, conn);
+        }
     }
 
     fn note_refused(

@@ -17,6 +17,7 @@ mod removals;
 mod reports;
 mod room_returns;
 mod stamps;
+mod symptoms;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -42,6 +43,7 @@ pub(crate) use presence::{
 };
 pub(crate) use relays::RelayedPair;
 pub(crate) use reports::Report;
+pub(crate) use symptoms::{Rewrite, SilentJoin};
 
 /// A control connection.
 #[derive(Debug)]

@@ -216,7 +216,8 @@ impl OpenLink<'_> {
             // Seeds do not send claims. One that did could report the same address as observed.
             StunObservation::Observed { presence, source }
             | StunObservation::Claimed { presence, source } => {
-                Input::ObservedBySeed { cluster: self.cluster.clone(), presence, source }
+                let seed = self.seed.addr.name.clone();
+                Input::ObservedBySeed { seed, cluster: self.cluster.clone(), presence, source }
             }
             StunObservation::Allocated { presence, relayed } => Input::Allocated { presence, relayed },
         }

@@ -2,11 +2,13 @@
 
 mod capacity;
 mod certificate;
+mod suspicion;
 mod trouble;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
+use meetpoint_broker::{StunHost, Suspicion, Symptom};
 use meetpoint_proto::{ClusterName, Code, SeedAddr, SeedName};
 
 pub use capacity::CapacityWarning;
@@ -40,7 +42,11 @@ pub enum Warning {
     /// The reverse proxy at this address of the server's machine has stopped accepting connections.
     ProxyDown(SocketAddr),
     /// A proxy at this address rewrites the source of datagrams to the STUN server.
+    ///
+    /// The server now reports this as [`Self::Suspected`], which also identifies the machine.
     UdpProxy(IpAddr),
+    /// The symptoms of several nodes point to a problem in the network of a server or seed.
+    Suspected(Suspicion),
     /// A default address of STUN over TCP or TLS can't be bound.
     NoStream {
         /// `--stun-tcp` or `--stun-tls`.
@@ -136,6 +142,7 @@ impl Warning {
             Self::UnnamedProxy(_) => "unnamed_proxy",
             Self::ProxyDown(_) => "proxy_down",
             Self::UdpProxy(_) => "udp_proxy",
+            Self::Suspected(suspected) => suspicion::code(suspected),
             Self::NoStream { .. } => "no_stun_stream",
             Self::RegistryDamaged(_) => "registry_damaged",
             Self::Server(_, Trouble::DiskHung) => "disk_hung",
@@ -200,6 +207,7 @@ impl fmt::Display for Warning {
             Self::UnnamedProxy(ip) => untrusted_proxy(f, *ip),
             Self::ProxyDown(addr) => proxy_down(f, *addr),
             Self::UdpProxy(ip) => udp_proxy(f, *ip),
+            Self::Suspected(suspected) => suspicion::describe(f, suspected),
             Self::NoStream { flag, addr, reason } => no_stream(f, flag, *addr, reason),
             Self::RegistryDamaged(fault) => write!(
                 f,
@@ -243,12 +251,7 @@ fn issuer_keys_unavailable(f: &mut fmt::Formatter<'_>, cluster: &ClusterName) ->
 }
 
 fn udp_proxy(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {
-    write!(
-        f,
-        "a proxy at {ip} is rewriting the source address of STUN requests (as Docker does for \
-         IPv6), so nodes using that IP version cannot discover their public address; use host \
-         networking, or forward the server's UDP ports without a proxy",
-    )
+    suspicion::describe(f, &Suspicion { host: StunHost::Server(None), symptom: Symptom::SourceRewritten(ip) })
 }
 
 fn untrusted_proxy(f: &mut fmt::Formatter<'_>, ip: IpAddr) -> fmt::Result {
@@ -337,15 +340,17 @@ fn seed_down(
     seed: &SeedName,
     is_unverified: bool,
 ) -> fmt::Result {
-    write!(f, "this server is not connected to seed {seed} of cluster {cluster}")?;
     if is_unverified {
-        write!(f, ": {}", Code::SeedUnreachable.hint())?;
-    } else {
-        f.write_str(
-            ", so nodes cannot use the seed's STUN server or relay; run `meetpoint seeds list` to see why",
-        )?;
+        let hint = Code::SeedUnreachable.hint();
+        return write!(f, "seed {seed} of cluster {cluster} has not been verified yet: {hint}");
     }
-    f.write_str(". If the seed was shut down permanently, delete it from the cluster")
+
+    write!(
+        f,
+        "this server is not connected to seed {seed} of cluster {cluster}, so nodes cannot use the seed's \
+         STUN server or relay; run `meetpoint seeds list` to see why. If the seed was shut down \
+         permanently, delete it from the cluster",
+    )
 }
 
 fn seed_elsewhere(

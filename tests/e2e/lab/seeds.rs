@@ -6,6 +6,7 @@ mod linked;
 mod proxies;
 mod regions;
 mod sessions;
+mod suspicions;
 mod transports;
 mod witnesses;
 

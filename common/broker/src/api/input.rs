@@ -17,7 +17,7 @@ use meetpoint_proto::wire::{
 };
 use meetpoint_proto::{
     Certificate, ClusterName, ClusterNetwork, Code, EffectiveNetwork, LeaseName, NodeId, NodeName,
-    PresenceId, PublicKey,
+    PresenceId, PublicKey, SeedName,
 };
 
 #[cfg(doc)]
@@ -164,6 +164,8 @@ pub enum Input {
     },
     /// The STUN server of a linked seed has authenticated a Binding.
     ObservedBySeed {
+        /// The seed.
+        seed: SeedName,
         /// The seed's cluster. Presences of other clusters are ignored.
         cluster: ClusterName,
         /// The presence that the username names.

@@ -10,7 +10,7 @@ use meetpoint_proto::rules::{Discovery, Found};
 use meetpoint_proto::wire::{CertificateText, MAX_MAPPED_CANDIDATES, Offer, PeerInfo};
 use meetpoint_proto::{
     Capability, ClusterName, Code, Evidence, LeaseName, NatBehavior, NetworkType, NodeId, NodeName,
-    PresenceId, Reachability, TicketId, addr,
+    PresenceId, Reachability, SeedName, TicketId, addr,
 };
 
 use super::access::MemberAccess;
@@ -18,8 +18,10 @@ use super::backlog::Backlog;
 use super::paths::PathReports;
 use super::relays::MemberRelays;
 use super::reports::Report;
+use super::symptoms::Rewrite;
 use crate::api::{ConnId, PresenceView};
 use crate::keepalive::{Keepalive, KeepaliveTiming};
+use crate::source::same_site;
 
 /// A present member.
 #[derive(Debug)]
@@ -81,6 +83,9 @@ pub(crate) struct Presence {
     pub(crate) claimed: Option<Box<SocketAddr>>,
     /// How the observed addresses were found, for IPv4 and for IPv6.
     pub(crate) observations: [Observation; 2],
+    /// The seed that last observed a public IPv4 address, or `None` if the member's server did.
+    pub(crate) observing_seed: Option<Box<SeedName>>,
+    pub(crate) rewrite: Option<Box<Rewrite>>,
     pub(crate) hosts: Vec<SocketAddr>,
     /// The node claims a public IPv6 address.
     pub(crate) has_ipv6: bool,
@@ -222,6 +227,8 @@ impl Presence {
             observed: VecDeque::new(),
             claimed: None,
             observations: [Observation::Private; 2],
+            observing_seed: None,
+            rewrite: None,
             hosts: Vec::new(),
             has_ipv6: false,
             relays: Vec::new(),
@@ -287,6 +294,22 @@ impl Presence {
     /// address has been observed.
     pub(crate) fn accepts_claims(&self) -> bool {
         self.behavior.is_none_or(|behavior| behavior.early_inbound != Some(true))
+    }
+
+    /// Returns the reported NAT behavior, unless the member has measured a proxy instead of its NAT.
+    pub(crate) fn credible_behavior(&self) -> Option<NatBehavior> {
+        let is_hidden = |rewrite: &Rewrite| self.observed.is_empty() || self.has_observed(rewrite.proxy);
+        if self.rewrite.as_deref().is_some_and(is_hidden) { None } else { self.behavior }
+    }
+
+    /// Returns whether `ip` is in the same /24 or /64 as one of the member's local addresses. Such
+    /// an address belongs to the member itself or to a router that hairpins its traffic.
+    pub(crate) fn is_in_subnet(&self, ip: IpAddr) -> bool {
+        let mut own = self.hosts.iter().map(SocketAddr::ip).chain([self.local_ip]);
+        own.any(|own| match (own, ip) {
+            (IpAddr::V4(own), IpAddr::V4(ip)) => own.octets()[..3] == ip.octets()[..3],
+            _ => same_site(own, ip),
+        })
     }
 
     pub(crate) fn has_observed(&self, ip: IpAddr) -> bool {
@@ -369,7 +392,7 @@ impl Presence {
             on_probation: self.probation.is_some_and(|probation| probation.failing.is_some()),
             observed: self.mappings().collect(),
             has_ipv6: self.has_ipv6,
-            behavior: self.behavior,
+            behavior: self.credible_behavior(),
             rtt: self.ping.rtt,
             offers: Arc::clone(&self.offers),
             since: self.since,

@@ -24,5 +24,6 @@ mod rig;
 mod rooms;
 mod scale;
 mod sites;
+mod suspicions;
 mod versions;
 mod windows;

@@ -1,6 +1,6 @@
 //! Which of several observed addresses counts.
 
-use meetpoint_broker::{Input, Seeds};
+use meetpoint_broker::{Input, Seeds, Symptom};
 use meetpoint_proto::EffectiveNetwork;
 
 use crate::rig::{Rig, addr, config};
@@ -16,7 +16,8 @@ fn check(control: &str, observations: &[(&str, &str)], expect: &str) -> Option<S
     let conn = rig.join(1, control, "10.0.1.2");
     let presence = rig.broker.find(&name, "node-1").expect("a presence").id;
     for &(by, source) in observations {
-        let by_seed = |cluster| Input::ObservedBySeed { cluster, presence, source: addr(source) };
+        let seed = "cloud".parse().expect("a name");
+        let by_seed = |cluster| Input::ObservedBySeed { seed, cluster, presence, source: addr(source) };
         match by {
             "server" => rig.observe(conn, source),
             "seed" => rig.feed(by_seed(name.clone())),
@@ -24,7 +25,15 @@ fn check(control: &str, observations: &[(&str, &str)], expect: &str) -> Option<S
         }
     }
     assert_eq!(rig.broker.find(&name, "node-1").expect("a presence").observed, [addr(expect)]);
-    rig.broker.udp_proxy().map(|ip| ip.to_string())
+
+    // Keepalives repeat each request.
+    for (_, source) in observations.iter().filter(|(by, _)| *by == "server") {
+        rig.observe(conn, source);
+    }
+    match rig.broker.suspicions(rig.now).first()?.symptom {
+        Symptom::SourceRewritten(ip) => Some(ip.to_string()),
+        other => panic!("unexpected symptom: {other:?}"),
+    }
 }
 
 const INSIDE: &str = "10.0.1.2:5000";

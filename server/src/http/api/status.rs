@@ -7,6 +7,7 @@ pub(crate) mod operations;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Instant;
 
 use axum::Json;
 use axum::extract::State;
@@ -118,10 +119,11 @@ pub(crate) async fn status(State(app): State<App>, process: ProcessSummary) -> R
     let effective = app.service.cache().effective_here();
     let started = UnixMs(UnixMs::now().0.saturating_sub_unsigned(process.uptime_ms));
     let mut warnings = warnings(&app, effective, started);
-    let (udp_proxy, nodes) = app.broker.query(|broker| (broker.udp_proxy(), broker.member_count())).await?;
+    let (suspicions, nodes) =
+        app.broker.query(|broker| (broker.suspicions(Instant::now()), broker.member_count())).await?;
     let near_limits = CapacityWarning::find(nodes, app.access.max_nodes);
     warnings.extend(near_limits.map(|limit| StatusWarning::from(&Warning::Capacity(limit))));
-    warnings.extend(udp_proxy.map(|ip| StatusWarning::from(&Warning::UdpProxy(ip))));
+    warnings.extend(suspicions.into_iter().map(|found| StatusWarning::from(&Warning::Suspected(found))));
     Ok(Json(Status {
         version: process.version,
         effective: effective.as_str(),

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use axum::Json;
 use axum::extract::State;
-use meetpoint_broker::{Broker, PairAttempt, PresenceView, RefusedView};
+use meetpoint_broker::{Broker, PairAttempt, PresenceView, RefusedView, Suspicion, Symptom};
 use meetpoint_proto::explain::{self, Attempt, BlackHole, Evidence, Outcome, Party, RateLimited};
 use meetpoint_proto::wire::{CandidateKind, TicketOutcome};
 use meetpoint_proto::{ClusterName, Filtering, Mapping, NatBehavior, NetworkClass, NodeId, NodeName};
@@ -19,6 +19,7 @@ use crate::http::App;
 use crate::http::middleware::extract::{Path, Reader};
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::service::ServiceError;
+use crate::types::warning::Warning;
 use crate::util::clock::{UnixMs, millis};
 
 /// An explanation of the network path between two nodes.
@@ -99,6 +100,10 @@ struct PairState {
     attempts: Vec<PairAttempt>,
     black_hole: Option<BlackHole>,
     rate_limited: Option<RateLimited>,
+    /// The suspected problems of servers and seeds that affect either node.
+    suspicions: Vec<Suspicion>,
+    /// For each node, whether those problems invalidate what was measured about its network.
+    is_misjudged: [bool; 2],
 }
 
 impl PairState {
@@ -169,7 +174,22 @@ fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Opti
     });
     let black_hole = id(0).zip(id(1)).and_then(|(a, b)| broker.black_hole(cluster, a, b));
     let rate_limited = id(0).zip(id(1)).and_then(|(a, b)| broker.rate_limited(cluster, a, b));
-    PairState { present, refused, attempts, black_hole, rate_limited }
+
+    let mut suspicions = broker.suspicions(Instant::now());
+    suspicions.retain(|found| (0..2).filter_map(id).any(|node| broker.is_affected(cluster, &node, found)));
+
+    let is_misjudged = [0, 1].map(|at| {
+        let Some(node) = &present[at] else { return false };
+        suspicions.iter().filter(|found| broker.is_affected(cluster, &node.node, found)).any(|found| {
+            match found.symptom {
+                // The node may have been observed using the other IP version, or at another seed.
+                Symptom::SourceRewritten(_) => node.behavior.is_none(),
+                Symptom::PortBlocked(_) | Symptom::AlternatePortBlocked(_) => true,
+            }
+        })
+    });
+
+    PairState { present, refused, attempts, black_hole, rate_limited, suspicions, is_misjudged }
 }
 
 impl PairNode {
@@ -209,11 +229,12 @@ impl PairView {
     fn new(nodes: Vec<PairNode>, known: &PairState) -> Self {
         let introductions: Vec<PairIntroduction> = known.attempts.iter().map(PairIntroduction::new).collect();
         let attempts: Vec<Attempt> = known.attempts.iter().map(attempt).collect();
+        let measured = |at: usize| if known.is_misjudged[at] { None } else { known.present[at].as_ref() };
         let party = |at: usize| Party {
             name: &nodes[at].name,
             present: nodes[at].present,
-            class: known.present[at].as_ref().and_then(|presence| presence.class).map(|(class, _)| class),
-            behavior: known.present[at].as_ref().and_then(|presence| presence.behavior),
+            class: measured(at).and_then(|presence| presence.class).map(|(class, _)| class),
+            behavior: measured(at).and_then(|presence| presence.behavior),
             polls: known.present[at].as_ref().is_some_and(|presence| presence.polls),
             page: known.present[at].as_ref().is_some_and(|presence| presence.is_page),
         };
@@ -233,6 +254,9 @@ impl PairView {
             if let Some(refused) = &node.refused {
                 text = format!("{text}; {} {}", node.name, refused.sentence());
             }
+        }
+        for suspicion in &known.suspicions {
+            text = format!("{text}; {}", Warning::Suspected(suspicion.clone()));
         }
         Self { text, nodes, introductions }
     }
