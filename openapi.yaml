@@ -15312,7 +15312,7 @@ components:
           - 'null'
           description: |-
             The state of the seed's relay: `open`, `full`, `draining`, `failing` or `down`. `null` if
-            the seed is private, is not approved, or points to this server or one of its replicas.
+            the seed is private, is not approved or verified yet, or points to this server or a replica.
           example: open
         status:
           type: string

@@ -13,7 +13,7 @@ use meetpoint_proto::{ClusterName, ClusterNetwork, Code, SeedName};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::sites::Sites;
 use crate::net::hop::Hop;
@@ -60,9 +60,9 @@ impl Linker {
     }
 
     /// Returns the error from the most recent attempt to link to a seed, or `None` if the seed is
-    /// linked or no attempt has failed.
+    /// linked, needs no link, or no attempt has failed.
     pub(crate) fn failure(&self, cluster: &ClusterName, seed: &SeedName) -> Option<String> {
-        if self.sites.links.has(cluster, seed) {
+        if self.sites.links.has(cluster, seed) || self.seed_to_link(cluster, seed).is_none() {
             return None;
         }
 
@@ -148,26 +148,39 @@ impl Linker {
     async fn report(&self, cluster: &ClusterName, seed: SeedRow, outcome: Result<(), LinkError>) {
         let key = (cluster.clone(), seed.addr.name.clone());
 
-        // Replicated servers list each other as seeds but do not accept links, so this error is
-        // expected when dialing a replica. Only the verifier can tell a replica from an unrelated
-        // server, so ignore the error until the verifier has pinned the seed's key.
-        let may_be_replica = |error: &LinkError| {
-            error.is_unsupported() && seed.public_key.is_none() && self.service.is_replicated()
-        };
+        // This error is expected when the server dials a replica, or dials itself through a NAT.
+        // Only the verifier can tell these from an unrelated server, so wait for its result.
+        let awaits_verifier =
+            seed.public_key.is_none() && (seed.reason.is_none() || self.service.is_replicated());
+        let is_expected = |error: &LinkError| error.is_unsupported() && awaits_verifier;
+        // While this attempt was failing, the seed may have opened a link from its side, or turned
+        // out to be this server.
+        let needs_link =
+            !self.sites.links.has(cluster, &key.1) && self.seed_to_link(cluster, &key.1).is_some();
         let error = match outcome {
-            // The seed may have opened a link from its side while this attempt was failing.
-            Err(error) if !may_be_replica(&error) && !self.sites.links.has(cluster, &seed.addr.name) => error,
+            Err(error) if needs_link && !is_expected(&error) => error,
             _ => {
                 self.outages.lock().remove(&key);
                 return;
             }
         };
 
+        let may_be_own = self.sites.may_be_own_nat(&seed) && !error.is_unsupported();
         {
             let mut outages = self.outages.lock();
             let outage = outages.entry(key).or_default();
             outage.is_rejected = matches!(error, LinkError::Refused(_));
-            if outage.failures.record(&error.to_string()) {
+
+            let is_new = outage.failures.record(&error.to_string());
+            if is_new && may_be_own && !outage.is_rejected {
+                info!(
+                    %cluster,
+                    seed = %seed.addr,
+                    error = %outage.failures.latest(),
+                    "seed is not reachable from here; if it is this server's public address, the first node \
+                     from the internet will confirm it"
+                );
+            } else if is_new {
                 warn!(
                     %cluster,
                     seed = %seed.addr,

@@ -233,6 +233,13 @@ impl Sites {
         self.public_ips(seed).any(|ip| self.identity.is_at(SocketAddr::new(ip, seed.addr.port)))
     }
 
+    /// Returns whether a seed may be this server's own address on a NAT. Unless the NAT supports
+    /// hairpinning, the server cannot connect to that address even if nodes can.
+    pub(crate) fn may_be_own_nat(&self, seed: &SeedRow) -> bool {
+        let has_public_ipv4 = self.machine.lock().ips.iter().any(|ip| ip.is_ipv4() && addr::is_public(*ip));
+        seed.needs_inbound_confirmation() && !has_public_ipv4
+    }
+
     /// Returns whether a seed is remote: it is public and does not point to this server or one of
     /// its replicas. A remote seed may run its own relay.
     pub(crate) fn is_remote(&self, seed: &SeedRow) -> bool {

@@ -230,10 +230,13 @@ impl Verifier {
             }
         };
 
-        if let Checked::Failed { is_down, .. } = &mut checked {
+        if let Checked::Failed { code, is_down } = &mut checked {
             entry.failures = entry.failures.saturating_add(1);
             entry.due = now + jittered(self.timing.per_target);
-            *is_down = entry.failures >= FAILURES_UNTIL_DOWN;
+
+            let is_inconclusive =
+                *code == Code::SeedUnreachable && self.linker.sites.may_be_own_nat(&entry.row);
+            *is_down = entry.failures >= FAILURES_UNTIL_DOWN && !is_inconclusive;
         } else {
             entry.failures = 0;
             entry.due = now + jittered(self.timing.interval);

@@ -68,6 +68,11 @@ impl SeedRow {
         self.approved && self.is_public && self.public_key.is_none() && is_undecided
     }
 
+    /// Returns whether it is still unknown which machine, if any, is at the seed's address.
+    pub(crate) fn is_unidentified(&self) -> bool {
+        self.status == SeedStatus::Unverified && self.public_key.is_none()
+    }
+
     /// Returns whether the seed is assumed to point to this server. In this state, a node has
     /// connected through the seed's address, but no key has been verified.
     pub(crate) fn is_assumed_local(&self) -> bool {

@@ -91,7 +91,7 @@ pub(crate) struct SeedView {
     /// Whether an operator has put the seed into the draining state.
     draining: bool,
     /// The state of the seed's relay: `open`, `full`, `draining`, `failing` or `down`. `null` if
-    /// the seed is private, is not approved, or points to this server or one of its replicas.
+    /// the seed is private, is not approved or verified yet, or points to this server or a replica.
     #[schema(example = "open")]
     state: Option<&'static str>,
     /// The number of allocations on the seed's relay. `null` if the seed does not report a count.
@@ -201,7 +201,7 @@ impl SeedView {
         let relay = cluster.and_then(|cluster| linker.sites.relays.of_seed(&cluster.name, &row));
         let state = match &relay {
             Some(relay) => Some(state_name(relay.state)),
-            None if row.approved && linker.sites.is_remote(&row) => Some(DOWN),
+            None if row.approved && !row.is_unidentified() && linker.sites.is_remote(&row) => Some(DOWN),
             None => None,
         };
 

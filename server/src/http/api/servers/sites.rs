@@ -136,8 +136,11 @@ async fn servers(app: &App) -> Result<Vec<SiteView>, Problem> {
 
 async fn seeds(app: &App, cluster: &Cluster) -> Result<Vec<SiteView>, Problem> {
     let sites = &app.links.linker.sites;
-    let seeds: Vec<&SeedRow> =
-        cluster.seeds.iter().filter(|seed| seed.approved && sites.is_remote(seed)).collect();
+    let seeds: Vec<&SeedRow> = cluster
+        .seeds
+        .iter()
+        .filter(|seed| seed.approved && !seed.is_unidentified() && sites.is_remote(seed))
+        .collect();
     if seeds.is_empty() {
         return Ok(Vec::new());
     }
