@@ -14,6 +14,8 @@
 //! A `meetpoint` command that goes on is ended by the next one of the same name, as an operator ends a server before
 //! starting it in another way.
 
+mod four_steps;
+
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -143,6 +145,12 @@ fn script(blocks: &[Block]) -> String {
     for addr in ADDRESSES {
         writeln!(script, "ip addr add {}/32 dev lo", in_place(addr)).expect("a string takes it");
     }
+    script + &steps(blocks)
+}
+
+/// Returns the part of a script that runs the blocks. It uses the functions in [`PRELUDE`].
+fn steps(blocks: &[Block]) -> String {
+    let mut script = String::new();
     for block in blocks {
         let commands: Vec<String> = block.commands.iter().map(|command| in_place(command)).collect();
         let runs = commands.iter().map(|command| format!("run {}\n", quoted(command)));
@@ -200,6 +208,21 @@ fn check(file: &str) {
     if lab_or_skip(file).is_none() {
         return;
     }
+
+    let home = home_directory();
+    let script = script(&blocks(&source(file)));
+    let mut unshare = Command::new("unshare");
+    unshare.arg("--net");
+    let output = isolated_shell(unshare, home.path()).arg(&script).output().expect("unshare runs");
+
+    let said = String::from_utf8_lossy(&output.stdout);
+    let complaints = String::from_utf8_lossy(&output.stderr);
+    println!("{said}");
+    assert!(output.status.success(), "{file}:\n{said}\n{complaints}");
+}
+
+/// Creates the directory in which a document's commands run.
+fn home_directory() -> tempfile::TempDir {
     let home = tempfile::tempdir().expect("a directory");
     let link = |to: &Path, name| std::os::unix::fs::symlink(to, home.path().join(name)).expect("a link");
     link(meetpoint(), "meetpoint");
@@ -209,22 +232,16 @@ fn check(file: &str) {
     link(&repository().join("sdk/c/meetpoint.h"), "meetpoint.h");
     // Makes curl fail on a status such as 401, and hides its progress meter.
     std::fs::write(home.path().join(".curlrc"), "fail\nsilent\nshow-error\n").expect("a file");
-    let script = script(&blocks(&source(file)));
-    let output = machine(home.path()).arg(&script).output().expect("unshare runs");
-    let said = String::from_utf8_lossy(&output.stdout);
-    let complaints = String::from_utf8_lossy(&output.stderr);
-    println!("{said}");
-    assert!(output.status.success(), "{file}:\n{said}\n{complaints}");
+    home
 }
 
-/// A shell in namespaces of its own. The namespaces end with the shell, and so do all processes that it started.
-fn machine(home: &Path) -> Command {
+/// Makes an `unshare` command run a shell. When the shell exits, all of its processes are killed.
+fn isolated_shell(mut command: Command, home: &Path) -> Command {
     // The Python in which the package `meetpoint` is installed.
     let python = std::env::var("MEETPOINT_PYTHON").unwrap_or_default();
     let path = std::env::var("PATH").unwrap_or_default();
     let path = format!("{}:{python}:{path}:/usr/sbin:/sbin", home.display());
-    let mut command = Command::new("unshare");
-    command.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c"]);
+    command.args(["--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c"]);
     command.env_clear().env("PATH", path).env("HOME", home).env("TMPDIR", home).current_dir(home);
     // The script waits for the output of Python programs, so it must not be buffered.
     command.env("PYTHONUNBUFFERED", "1");
