@@ -2375,6 +2375,7 @@ paths:
                   oidc_url: null
                   owner_claim: sub
                   owner_prefix: ''
+                  room_syntax: auto
                   rooms_claim: rooms
                   tags_claim: tags
                   warnings: []
@@ -2459,6 +2460,7 @@ paths:
                 oidc_url: null
                 owner_claim: sub
                 owner_prefix: ''
+                room_syntax: auto
                 rooms_claim: rooms
                 tags_claim: tags
                 warnings: []
@@ -12072,6 +12074,7 @@ components:
       - owner_claim
       - tags_claim
       - rooms_claim
+      - room_syntax
       - name_claim
       - owner_prefix
       - warnings
@@ -12117,6 +12120,9 @@ components:
         owner_prefix:
           type: string
           description: The text that is prepended to each owner.
+        room_syntax:
+          $ref: '#/components/schemas/RoomSyntax'
+          description: Whether the rooms claim can contain wildcards.
         rooms_claim:
           type: string
           description: The claim that lists the allowed rooms, or an empty string for none.
@@ -13042,6 +13048,11 @@ components:
           - string
           - 'null'
           description: One or more PEM-encoded public keys, or a certificate.
+        room_syntax:
+          oneOf:
+          - $ref: '#/components/schemas/RoomSyntax'
+            description: Whether the rooms claim can contain wildcards. Defaults to `auto`.
+          - type: 'null'
         rooms_claim:
           type:
           - string
@@ -14908,6 +14919,18 @@ components:
         name:
           type: string
           description: The room's name.
+    RoomSyntax:
+      type: string
+      description: |-
+        How the entries of an issuer's rooms claim are interpreted.
+
+        With `patterns`, a trailing `*` is a wildcard. With `plain`, each entry is the exact name of a
+        room. `auto` means `plain` if `oidc_url` is set or `node_claim` is `nonce`, and `patterns`
+        otherwise.
+      enum:
+      - auto
+      - plain
+      - patterns
     RoomView:
       type: object
       description: A room and its members.

@@ -23,7 +23,7 @@ pub(crate) enum IssuersCommand {
     ///
     /// The server accepts passes signed by this issuer, which is typically your application's
     /// backend or login provider. An existing issuer with the same name is replaced, but keeps
-    /// its owner prefix and `--*-claim` settings unless you specify them.
+    /// its owner prefix, room syntax and `--*-claim` settings unless you specify them.
     Add(Box<AddIssuerArgs>),
     /// List the issuers.
     List,
@@ -91,6 +91,12 @@ pub(crate) struct AddIssuerArgs {
     /// Defaults to `rooms`. Use `-` for none.
     #[arg(long, value_name = "CLAIM")]
     rooms_claim: Option<String>,
+    /// Whether the rooms claim contains plain names or patterns.
+    ///
+    /// In a pattern, a trailing `*` is a wildcard. Defaults to `auto`, which means `plain` with
+    /// `--oidc` or `--node-claim nonce`, and `patterns` otherwise.
+    #[arg(long, value_name = "SYNTAX", value_parser = ["auto", "plain", "patterns"])]
+    room_syntax: Option<String>,
     /// Claim that contains the node's unique name.
     ///
     /// Defaults to `name`, or to none with `--oidc` or `--node-claim nonce`. Use `-` for none.

@@ -63,7 +63,7 @@ export function removeRules(store) {
  */
 function issuerSettings({ issuer, audience, prefix, claim }, previous = {}) {
   const isOidc = previous.oidc_url || previous.node_claim === 'nonce';
-  const defaults = { owner_prefix: '', node_claim: 'node', owner_claim: 'sub', tags_claim: 'tags', rooms_claim: 'rooms', name_claim: isOidc ? '' : 'name' };
+  const defaults = { owner_prefix: '', node_claim: 'node', owner_claim: 'sub', tags_claim: 'tags', rooms_claim: 'rooms', room_syntax: 'auto', name_claim: isOidc ? '' : 'name' };
   const kept = Object.entries(defaults).filter(([key, value]) => (previous[key] ?? value) !== value).map(([key]) => [key, previous[key]]);
   const entered = Object.entries({ issuer, audience, owner_prefix: prefix, node_claim: claim }).filter(([, value]) => value);
 

@@ -9,6 +9,7 @@ use super::passes::provider::FetchError;
 use super::{Cluster, Issuer, Service, ServiceError};
 use crate::store::attestations;
 use crate::store::issuers::{self, ClaimMapping, IssuerRow, MAPPING_SCHEMA};
+use crate::types::room_syntax::RoomSyntax;
 use crate::types::warning::Warning;
 use crate::util::clock::UnixMs;
 
@@ -21,6 +22,21 @@ impl Issuer {
         if let Some(jwks) = &self.jwks {
             jwks.reset(error);
         }
+    }
+
+    /// Warns if a custom rooms claim is read as patterns by default. Such an issuer may be a login
+    /// provider that was registered like a backend.
+    pub(crate) fn room_syntax_warning(&self) -> Option<String> {
+        let ClaimMapping { rooms, room_syntax, .. } = &self.row.mapping;
+        let is_custom = !["", "rooms"].contains(&rooms.as_str());
+        let is_implicit = *room_syntax == RoomSyntax::Auto && self.row.allows_room_patterns();
+
+        (is_custom && is_implicit).then(|| {
+            format!(
+                "a trailing * in `{rooms}` is a wildcard; set --room-syntax to `plain` if the values \
+                 come from a login provider, or to `patterns` if wildcards are intended"
+            )
+        })
     }
 
     /// Warns about the other issuers whose users this one's users could be mistaken for.

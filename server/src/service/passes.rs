@@ -47,6 +47,7 @@ struct Verified {
     /// The issuer's name in the registry.
     issuer: String,
     mapping: ClaimMapping,
+    allows_room_patterns: bool,
     claims: Claims,
 }
 
@@ -101,7 +102,7 @@ impl Service {
         let tags = reader.tags(self.cache.access.rules(*cluster).as_deref());
         let attributes = Attributes::new(Some(owner), tags).map_err(|error| bad(error.to_string()))?;
         let terms = PassTerms {
-            rooms: reader.rooms(),
+            rooms: reader.rooms(verified.allows_room_patterns),
             issued_unix_s: claims.iat.map(|iat| iat as u64),
             until_unix_s: claims.until_unix_s(),
         };
@@ -230,6 +231,7 @@ impl Service {
             cluster: *cluster,
             issuer: name.clone(),
             mapping: mapping.clone(),
+            allows_room_patterns: issuer.row.allows_room_patterns(),
             claims: pass.claims,
         })
     }

@@ -7,6 +7,7 @@ use sqlx::SqliteConnection;
 use super::clusters::ClusterId;
 use super::nodes::{json, text_of};
 use super::{Change, StoreError, Tx, Unparsed, parse_rows, with_name};
+use crate::types::room_syntax::RoomSyntax;
 
 /// The first data format whose servers apply a [`ClaimMapping`].
 pub(crate) const MAPPING_SCHEMA: i64 = 21;
@@ -39,6 +40,7 @@ pub(crate) struct ClaimMapping {
     pub(crate) name: String,
     /// Text that is prepended to the value of the owner claim.
     pub(crate) owner_prefix: String,
+    pub(crate) room_syntax: RoomSyntax,
 }
 
 impl Default for ClaimMapping {
@@ -50,6 +52,7 @@ impl Default for ClaimMapping {
             rooms: "rooms".to_owned(),
             name: "name".to_owned(),
             owner_prefix: String::new(),
+            room_syntax: RoomSyntax::Auto,
         }
     }
 }
@@ -62,6 +65,16 @@ pub(crate) enum KeySource {
 }
 
 impl IssuerRow {
+    /// Returns whether a trailing `*` in a room is a wildcard. By default, it is not for a login
+    /// provider, whose users may be able to name their own groups.
+    pub(crate) fn allows_room_patterns(&self) -> bool {
+        match self.mapping.room_syntax {
+            RoomSyntax::Auto => self.oidc_url.is_none() && self.mapping.node != "nonce",
+            RoomSyntax::Plain => false,
+            RoomSyntax::Patterns => true,
+        }
+    }
+
     pub(crate) fn key_source(&self) -> Option<KeySource> {
         let discovery = self.oidc_url.clone().map(KeySource::Discovery);
         discovery.or_else(|| self.jwks_url.clone().map(KeySource::Jwks))

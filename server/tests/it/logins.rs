@@ -6,6 +6,7 @@ use axum::http::Uri;
 use data_encoding::BASE64URL_NOPAD;
 use ed25519_dalek::{Signer as _, SigningKey};
 use hyper::Method;
+use meetpoint_proto::access::PassTerms;
 use meetpoint_proto::wire::Pass;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -189,6 +190,34 @@ async fn claims_are_read_in_the_forms_that_providers_use() {
         assert_eq!(put(&server, "issuers/app", json!({ "jwks": jwks(8), setting: value })).await.status, 200);
         let report = check(&server, &sign(8, &claims)).await;
         assert_eq!(report[field], expected, "{report}");
+    }
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn rooms_from_a_provider_are_plain_text_unless_the_operator_opts_in() {
+    let (url, provider) = Provider::start().await;
+    let (server, _dir) = Running::fresh(&[]).await;
+    provider.lock().publish(&url, "app", 8);
+    let longest = "*".repeat(255);
+    let groups = ["*", "A*", r"B\*", r"C\", longest.as_str()];
+    let pass = sign(8, &json!({ "nonce": node().id(), "rooms": groups }));
+
+    for (issuer, allows_patterns) in [
+        (json!({ "oidc_url": url, "issuer": "app" }), false),
+        (json!({ "oidc_url": url, "issuer": "app", "room_syntax": "patterns" }), true),
+        (json!({ "jwks": jwks(8), "node_claim": "nonce" }), false),
+        (json!({ "jwks": jwks(8), "room_syntax": "plain" }), false),
+        (json!({ "jwks": jwks(8) }), true),
+    ] {
+        assert_eq!(put(&server, "issuers/app", issuer.clone()).await.status, 200);
+        let rooms = serde_json::from_value(check(&server, &pass).await["rooms"].clone()).unwrap();
+        let terms = PassTerms { rooms, until_unix_s: 0, issued_unix_s: None };
+
+        assert!(groups.iter().all(|group| terms.has_room(group)), "{issuer}");
+        for other in ["Accounting", "B*", r"B\x"] {
+            assert_eq!(terms.has_room(other), allows_patterns, "{other} with {issuer}");
+        }
     }
     server.stop().await.unwrap();
 }

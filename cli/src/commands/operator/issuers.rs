@@ -30,6 +30,7 @@ pub(super) struct IssuerView {
     owner_claim: Option<String>,
     tags_claim: Option<String>,
     rooms_claim: Option<String>,
+    room_syntax: Option<String>,
     name_claim: Option<String>,
     owner_prefix: Option<String>,
     #[serde(default)]
@@ -44,6 +45,7 @@ impl IssuerView {
             ("owner", "sub", &self.owner_claim),
             ("tags", "tags", &self.tags_claim),
             ("rooms", "rooms", &self.rooms_claim),
+            ("room-syntax", "auto", &self.room_syntax),
             ("name", "name", &self.name_claim),
         ];
         let custom = claims.into_iter().filter_map(|(property, default, claim)| {
@@ -144,6 +146,7 @@ fn keep_settings(previous: &Value, body: &mut Value) -> Vec<String> {
         ("owner_claim", "sub"),
         ("tags_claim", "tags"),
         ("rooms_claim", "rooms"),
+        ("room_syntax", "auto"),
         ("name_claim", if is_oidc { "" } else { "name" }),
     ];
 

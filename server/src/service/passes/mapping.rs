@@ -5,7 +5,7 @@
 //! them never grants additional access. Messages are logged, so they never include claim values.
 
 use meetpoint_proto::access::{
-    Attributes, InvalidName, MAX_PASS_ROOMS, MAX_TAGS, Rules, check_room_pattern, check_tag,
+    Attributes, InvalidName, MAX_PASS_ROOMS, MAX_TAGS, Rules, check_room_name, check_room_pattern, check_tag,
 };
 use meetpoint_proto::{NodeId, NodeName};
 use serde_json::Value;
@@ -114,12 +114,20 @@ impl<'a> ClaimReader<'a> {
         tags
     }
 
-    pub(super) fn rooms(&mut self) -> Vec<String> {
+    /// Returns the rooms as patterns. Unless `allows_patterns` is set, each matches only one name.
+    pub(super) fn rooms(&mut self, allows_patterns: bool) -> Vec<String> {
         let claim = &self.mapping.rooms;
-        let mut rooms = self.list(claim, "rooms", check_room_pattern);
+        let mut rooms = if allows_patterns {
+            self.list(claim, "rooms", check_room_pattern)
+        } else {
+            self.list(claim, "rooms", check_room_name).into_iter().map(escape_wildcard).collect()
+        };
+
         if rooms.len() > MAX_PASS_ROOMS {
+            let remedy = if allows_patterns { "a wildcard or a rule" } else { "a rule" };
             self.warnings.push(format!(
-                "only the first {MAX_PASS_ROOMS} of the {} rooms in `{claim}` apply; use a wildcard or a rule", rooms.len()
+                "only the first {MAX_PASS_ROOMS} of the {} rooms in `{claim}` apply; use {remedy}",
+                rooms.len()
             ));
             rooms.truncate(MAX_PASS_ROOMS);
         }
@@ -195,6 +203,14 @@ impl<'a> ClaimReader<'a> {
         }
         valid
     }
+}
+
+/// Converts a room name to the pattern that matches only that name.
+fn escape_wildcard(mut name: String) -> String {
+    if name.ends_with('*') {
+        name.insert(name.len() - 1, '\\');
+    }
+    name
 }
 
 /// Looks up a claim by its exact name, or else as a path with dots between the levels. Each level

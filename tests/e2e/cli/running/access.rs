@@ -242,6 +242,17 @@ fn an_issuer_that_is_added_again_keeps_its_prefix_and_claims() {
 }
 
 #[test]
+fn a_custom_rooms_claim_causes_a_warning_until_its_syntax_is_chosen() {
+    let admin = Operator::new();
+    admin.write("key", KEY);
+    assert!(admin.warnings("issuers add app --key key --rooms-claim groups").contains("--room-syntax"));
+    assert!(!admin.warnings("issuers add app --key key --room-syntax plain").contains("--room-syntax"));
+
+    admin.run("issuers add app --key key", 0, "kept --rooms-claim groups --room-syntax plain");
+    admin.run("issuers list", 0, "room-syntax=plain");
+}
+
+#[test]
 fn incomplete_user_names_cause_a_warning() {
     let admin = Operator::new();
     assert_eq!(admin.warnings("relay quotas set ann 1G"), "");

@@ -15,6 +15,7 @@ use crate::service::passes::provider::{self, FetchError};
 use crate::service::passes::{default_audience, keys};
 use crate::service::{Cluster, Issuer, ServiceError};
 use crate::store::issuers::{ClaimMapping, IssuerKey, IssuerRow};
+use crate::types::room_syntax::RoomSyntax;
 use crate::util::clock::UnixMs;
 
 /// The maximum length of `issuer`, `audience` and the name of a claim, in characters.
@@ -61,6 +62,8 @@ pub(crate) struct NewIssuer {
     /// The claim that lists the allowed rooms, or an empty string for none. Defaults to `rooms`.
     #[schema(max_length = 255)]
     rooms_claim: Option<String>,
+    /// Whether the rooms claim can contain wildcards. Defaults to `auto`.
+    room_syntax: Option<RoomSyntax>,
     /// The claim that contains the node's name, or an empty string for none. Defaults to none if
     /// `oidc_url` is set or `node_claim` is `nonce`, and to `name` otherwise.
     #[schema(max_length = 255)]
@@ -95,6 +98,8 @@ pub(crate) struct IssuerView {
     tags_claim: String,
     /// The claim that lists the allowed rooms, or an empty string for none.
     rooms_claim: String,
+    /// Whether the rooms claim can contain wildcards.
+    room_syntax: RoomSyntax,
     /// The claim that contains the node's name, or an empty string for none.
     name_claim: String,
     /// The text that is prepended to each owner.
@@ -136,9 +141,10 @@ impl IssuerView {
             owner_claim: mapping.owner,
             tags_claim: mapping.tags,
             rooms_claim: mapping.rooms,
+            room_syntax: mapping.room_syntax,
             name_claim: mapping.name,
             owner_prefix: mapping.owner_prefix,
-            warnings: known.owner_warnings(all),
+            warnings: known.owner_warnings(all).into_iter().chain(known.room_syntax_warning()).collect(),
         }
     }
 }
@@ -207,11 +213,13 @@ impl NewIssuer {
             rooms: claim("rooms_claim", &self.rooms_claim, &default.rooms, 0)?,
             name: claim("name_claim", &self.name_claim, &default.name, 0)?,
             owner_prefix: checked("owner_prefix", prefix, 0, MAX_PREFIX_LEN)?,
+            room_syntax: self.room_syntax.unwrap_or_default(),
         })
     }
 
     /// Warns about each setting of a replaced issuer that changes only because it was omitted.
     fn reset_warnings(&self, old: &IssuerRow, new: &IssuerRow) -> Vec<String> {
+        let syntax = |syntax: RoomSyntax| syntax.as_str().to_owned();
         let settings = [
             ("issuer", &self.issuer, &old.issuer, &new.issuer),
             ("audience", &self.audience, &old.audience, &new.audience),
@@ -219,6 +227,12 @@ impl NewIssuer {
             ("owner_claim", &self.owner_claim, &old.mapping.owner, &new.mapping.owner),
             ("tags_claim", &self.tags_claim, &old.mapping.tags, &new.mapping.tags),
             ("rooms_claim", &self.rooms_claim, &old.mapping.rooms, &new.mapping.rooms),
+            (
+                "room_syntax",
+                &self.room_syntax.map(syntax),
+                &syntax(old.mapping.room_syntax),
+                &syntax(new.mapping.room_syntax),
+            ),
             ("name_claim", &self.name_claim, &old.mapping.name, &new.mapping.name),
             ("owner_prefix", &self.owner_prefix, &old.mapping.owner_prefix, &new.mapping.owner_prefix),
         ];
