@@ -17268,11 +17268,11 @@ components:
         title: Conflict
         type: /problems/relay_full
     relay_off:
-      summary: start the server with --relay-ip
+      summary: start the server with --relay-ip; for TURN on the HTTP port, also omit --relay-no-http
       value:
         code: relay_off
         detail: a description of the specific error
-        hint: start the server with --relay-ip
+        hint: start the server with --relay-ip; for TURN on the HTTP port, also omit --relay-no-http
         status: 409
         title: Conflict
         type: /problems/relay_off

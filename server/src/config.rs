@@ -50,7 +50,7 @@ pub use quotas::QuotaArgs;
 pub use raft_secret::RaftSecret;
 pub use relay::auth::{RelayAuth, RelayAuthArgs};
 use relay::relay_settings;
-pub use relay::{RelayAddr, RelayArgs, RelaySettings};
+pub use relay::{DisabledTransports, RelayAddr, RelayArgs, RelaySettings};
 pub use seed::SeedArgs;
 pub(crate) use settings::ListensByDefault;
 pub use settings::{

@@ -81,8 +81,8 @@ pub use addons::{PublicArgs, PublicProxy, PublicSettings};
 pub use config::data_dir::{DataError, give_to_owner_of, is_of_server};
 pub use config::secrets::SecretsError;
 pub use config::{
-    AccessArgs, AccessLimits, AcmeArgs, ClusterArgs, ConfigError, FORMER_SECRET_FILE, ForeignCluster,
-    GivenToken, Invocation, LayerError, Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN,
+    AccessArgs, AccessLimits, AcmeArgs, ClusterArgs, ConfigError, DisabledTransports, FORMER_SECRET_FILE,
+    ForeignCluster, GivenToken, Invocation, LayerError, Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN,
     MIN_ADMIN_TOKEN_LEN, Origin, PortRange, ProgramSources, PublicAddr, QuotaArgs, RaftArgs, RaftSecret,
     RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelayAuth, RelayAuthArgs, RelaySettings, Secret,
     SeedArgs, SeedTiming, ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles,

@@ -101,6 +101,8 @@ impl TurnServer {
             allow: settings.allow.clone(),
             deny: settings.deny.clone(),
             in_kernel: settings.in_kernel,
+            over_udp: config.allows_turn_over_udp(),
+            over_http: config.allows_turn_over_http(),
         });
         let application_secrets = config.relay_auth.load_secrets();
         let config = Config {

@@ -62,6 +62,10 @@ pub struct TurnConfig {
     pub deny: Vec<Cidr>,
     /// Relay busy channels in the kernel where that is possible. The log says where, or why not.
     pub in_kernel: bool,
+    /// Whether clients can use TURN over UDP.
+    pub over_udp: bool,
+    /// Whether connections from the HTTP listener are [adopted](RelayHandle::adopt).
+    pub over_http: bool,
 }
 
 /// The part of a running server that ended by itself. All other parts are stopped with it.
@@ -79,7 +83,7 @@ pub enum RunError {
 pub struct RelayServer {
     shards: Shards,
     streams: Streams,
-    adopted: mpsc::Sender<Adopted>,
+    adopted: Option<mpsc::Sender<Adopted>>,
     listeners: Listeners,
     shared: Option<SharedSockets>,
     addresses: watch::Receiver<Addresses>,
@@ -108,6 +112,7 @@ impl RelayServer {
 
         let mut streams = Streams::new(sockets.streams, ListenerId(udp.len() as u8), tls, trusted_proxies);
         let (adopted, http) = streams.adopt_from(http);
+        let adopted = turn.as_ref().is_none_or(|turn| turn.over_http).then_some(adopted);
         let listeners = Listeners { udp, streams: [streams.listeners(), vec![http]].concat() };
         let in_kernel = turn.as_ref().is_some_and(|turn| turn.in_kernel);
         let kernel = if in_kernel { kernel_relay(&sockets.udp, addresses.clone()) } else { Vec::new() };
@@ -116,6 +121,7 @@ impl RelayServer {
             external_ip: now.external,
             streams: stream::as_seen_from_outside(&listeners.streams, now.external),
             keys,
+            turn_over_udp: turn.as_ref().is_none_or(|turn| turn.over_udp),
             relay: turn.map(|turn| turn.with_addresses(&now, max_offloads)),
             kernel,
             limits,

@@ -79,6 +79,7 @@ pub(crate) struct ShardConfig {
     pub(crate) streams: Vec<StreamListener>,
     pub(crate) keys: watch::Receiver<RelayKeys>,
     pub(crate) relay: Option<RelayConfig>,
+    pub(crate) turn_over_udp: bool,
     /// Each shard's part of the relay in the kernel. Empty if there is none.
     pub(crate) kernel: Vec<KernelChannels>,
     pub(crate) limits: Limits,
@@ -116,7 +117,7 @@ impl Shards {
         observations: &mpsc::Sender<StunObservation>,
         requests: mpsc::Receiver<StunRequest>,
     ) -> Result<Self, StunError> {
-        let ShardConfig { external_ip, streams, keys, relay, kernel, limits, seed } = config;
+        let ShardConfig { external_ip, streams, keys, relay, turn_over_udp, kernel, limits, seed } = config;
         let shares_ports = relay.as_ref().is_some_and(|relay| relay.shared_ports.is_some());
         let mut kernel = kernel.into_iter();
         let listeners = bound.iter().zip(0_u8..).map(|(socket, id)| Listener {
@@ -146,7 +147,9 @@ impl Shards {
         let stop = CancellationToken::new();
         let shared = Shared::new(&config, seed, Instant::now(), sockets_by_shard.len() as u8)?;
         for ((sockets, messages), id) in sockets_by_shard.into_iter().zip(receivers).zip(0..) {
-            let machine = StunServer::shard(config.clone(), &shared, ShardId(id))?;
+            let mut machine = StunServer::shard(config.clone(), &shared, ShardId(id))?;
+            machine.set_turn_over_udp(turn_over_udp);
+
             let channels = ShardChannels {
                 messages,
                 inboxes: inboxes.clone(),

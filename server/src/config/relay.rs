@@ -8,7 +8,7 @@ use clap::Args;
 use meetpoint_turn::{Cidr, MAX_PEER_BLOCKS};
 
 use super::args::{ip, ports};
-use super::{ConfigError, PortRange};
+use super::{ConfigError, PortRange, ServeConfig};
 
 /// Each shared port has a socket with a large buffer, so the range is limited.
 const MAX_SHARED_PORTS: u16 = 256;
@@ -67,9 +67,29 @@ pub struct RelayArgs {
     /// traffic shaping and packet capture.
     #[arg(long, env = "MEETPOINT_RELAY_KERNEL")]
     pub relay_kernel: bool,
+    /// The transports that clients cannot use.
+    #[command(flatten)]
+    pub disabled: DisabledTransports,
     /// The realm and the secrets of applications.
     #[command(flatten)]
     pub auth: auth::RelayAuthArgs,
+}
+
+/// The transports on which TURN is disabled, although their listeners stay open.
+#[derive(Debug, Clone, Copy, Args)]
+#[command(next_help_heading = "Relay")]
+pub struct DisabledTransports {
+    /// Do not serve TURN on the HTTP port.
+    ///
+    /// This covers TCP, TLS, WebSockets and long polling. Web pages, and nodes that can only reach
+    /// the HTTP port, then cannot use this server's TURN relay.
+    #[arg(long, env = "MEETPOINT_RELAY_NO_HTTP")]
+    pub relay_no_http: bool,
+    /// Do not serve TURN over UDP.
+    ///
+    /// The server still responds to STUN Binding requests, and still uses UDP to reach peers.
+    #[arg(long, env = "MEETPOINT_RELAY_NO_UDP")]
+    pub relay_no_udp: bool,
 }
 
 /// The value of `--relay-ip`.
@@ -114,6 +134,18 @@ pub struct RelaySettings {
     pub username_anonymity: bool,
     /// Busy channels are relayed in the kernel where that is possible.
     pub in_kernel: bool,
+    /// The transports that clients cannot use.
+    pub disabled: DisabledTransports,
+}
+
+impl ServeConfig {
+    pub(crate) fn allows_turn_over_udp(&self) -> bool {
+        self.relay.as_ref().is_none_or(|relay| !relay.disabled.relay_no_udp)
+    }
+
+    pub(crate) fn allows_turn_over_http(&self) -> bool {
+        self.relay.as_ref().is_none_or(|relay| !relay.disabled.relay_no_http)
+    }
 }
 
 pub(super) fn relay_settings(args: RelayArgs) -> Result<Option<RelaySettings>, ConfigError> {
@@ -125,6 +157,7 @@ pub(super) fn relay_settings(args: RelayArgs) -> Result<Option<RelaySettings>, C
         relay_deny_peers: deny,
         relay_username_anonymity: username_anonymity,
         relay_kernel: in_kernel,
+        disabled,
         auth: _,
     } = args;
     let is_off = relay_ips.iter().all(|given| *given == RelayAddr::Off);
@@ -161,8 +194,17 @@ pub(super) fn relay_settings(args: RelayArgs) -> Result<Option<RelaySettings>, C
             return Err(ConfigError::TooManyBlocks { flag, most: MAX_PEER_BLOCKS, count: blocks.len() });
         }
     }
-    let settings =
-        RelaySettings { ips, finds_ips, ports, shared_ports, allow, deny, username_anonymity, in_kernel };
+    let settings = RelaySettings {
+        ips,
+        finds_ips,
+        ports,
+        shared_ports,
+        allow,
+        deny,
+        username_anonymity,
+        in_kernel,
+        disabled,
+    };
     Ok((!is_off).then_some(settings))
 }
 

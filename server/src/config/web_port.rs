@@ -1,7 +1,7 @@
 //! Decides whether WebRTC clients are offered TURN on the public HTTPS port.
 //!
-//! That port always accepts TURN, but an HTTP proxy in front of it does not. A browser also creates
-//! an allocation for every URL, so the port is only offered if it can help more clients connect.
+//! That port accepts TURN by default, but an HTTP proxy in front of it does not. A browser also
+//! creates an allocation for every URL, so the port is only offered if it helps clients connect.
 
 use std::num::NonZeroU16;
 use std::str::FromStr;
@@ -50,6 +50,10 @@ impl ServeConfig {
             return port.map(NonZeroU16::get);
         }
 
+        if !self.allows_turn_over_http() {
+            return None;
+        }
+
         // A proxy that terminates TLS would obtain the certificate itself.
         let terminates_tls = !self.is_proxied() || self.acme.is_enabled() || self.http.port() == HTTPS_PORT;
         self.web_port().filter(|port| terminates_tls && is_useful(*port, has_tls_listener))
@@ -57,6 +61,10 @@ impl ServeConfig {
 
     /// Returns the port to offer for TURN over TCP, in addition to that of `--stun-tcp`.
     pub(crate) fn web_port_for_tcp(&self, has_tcp_listener: bool) -> Option<u16> {
+        if !self.allows_turn_over_http() {
+            return None;
+        }
+
         let is_direct = !self.is_proxied() && self.turns_port.is_none();
         self.web_port().filter(|port| is_direct && is_useful(*port, has_tcp_listener))
     }
@@ -83,6 +91,7 @@ mod tests {
             ("--public a.test:443 --trusted-proxy ::1/128 --acme", Some(443), None),
             ("--public a.test --trusted-proxy ::1/128 --turns-port 443", Some(443), None),
             ("--public a.test:443 --turns-port off", None, None),
+            ("--public a.test:443 --relay-no-http", None, None),
         ] {
             let config = ServeArgs::of_flags(flags.split(' ')).unwrap().validate().unwrap();
             assert_eq!(config.web_port_for_tls(!config.stun_tls.addrs.is_empty()), tls, "{flags}");

@@ -91,6 +91,7 @@ pub(crate) struct Stun {
     /// All shards, whether they relay or only answer STUN.
     pub(crate) machines: RelayHandle,
     pub(crate) is_relaying: bool,
+    pub(crate) allows_turn_over_udp: bool,
     /// A STUN socket's address as the server itself reaches it, for readiness checks.
     pub(crate) probe_addr: SocketAddr,
     /// The ports that the public status shows.

@@ -62,6 +62,8 @@ impl MemberRelay {
                 allow: Vec::new(),
                 deny: Vec::new(),
                 in_kernel: false,
+                over_udp: false,
+                over_http: true,
             }),
             http: context.http,
             limits: context.limits,

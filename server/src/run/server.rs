@@ -177,10 +177,12 @@ impl Server {
 
         let probe_addr = probe_address(&listen_addrs);
         let ports = StunPorts::of(&listen_addrs);
+        let is_relaying = config.relay.is_some();
+        let allows_turn_over_udp = config.allows_turn_over_udp();
         let app = App::new(AppState {
             addons: Addons::open(&context, listening).await?,
             controls,
-            stun: Stun { machines, is_relaying: config.relay.is_some(), probe_addr, ports, addresses },
+            stun: Stun { machines, is_relaying, allows_turn_over_udp, probe_addr, ports, addresses },
             access,
             links,
             diagnostics: diagnostics(&config, &store, &service, &broker, &info),

@@ -473,8 +473,11 @@ problems! {
     }
     RelayOff = CONFLICT, "relay_off" {
         meaning: "The relay is disabled on this server.",
-        causes: ["The server was started without --relay-ip."],
-        hint: "start the server with --relay-ip",
+        causes: [
+            "The server was started without --relay-ip.",
+            "A client requested TURN on the HTTP port, which --relay-no-http disables.",
+        ],
+        hint: "start the server with --relay-ip; for TURN on the HTTP port, also omit --relay-no-http",
     }
     BackupRuns = CONFLICT, "backup_runs" {
         meaning: "Another backup is being created or downloaded. Only one backup can run at a time.",

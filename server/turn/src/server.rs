@@ -61,6 +61,7 @@ pub struct StunServer {
     pub(crate) relay: Option<AllocationTable>,
     pub(crate) random: ChaCha20Rng,
     pub(crate) postponed: PostponedRequests,
+    accepts_turn_over_udp: bool,
     dial_backs: DialBacks,
     wall: Option<WallClock>,
     outputs: VecDeque<Output>,
@@ -96,11 +97,18 @@ impl StunServer {
             last_refusal: None,
             failed_logins: FailedLogins::default(),
             postponed: PostponedRequests::default(),
+            accepts_turn_over_udp: true,
             dial_backs: DialBacks::default(),
             random: shared.random(id),
             wall: None,
             outputs: VecDeque::with_capacity(MAX_OUTPUTS),
         })
+    }
+
+    /// Sets whether TURN requests are accepted over UDP, which is the default. If not, they are
+    /// dropped as if UDP were blocked. Binding requests are not affected.
+    pub const fn set_turn_over_udp(&mut self, is_accepted: bool) {
+        self.accepts_turn_over_udp = is_accepted;
     }
 
     /// Handles an input. Its effects are queued for [`Self::poll_output`].
@@ -367,6 +375,9 @@ impl StunServer {
                 (Class::Success | Class::Error, _) => &mut dropped.response,
                 (Class::Request, BINDING) => {
                     return self.binding(&Request::new(now, *listener, tuple, message));
+                }
+                (Class::Request, _) if !self.accepts_turn_over_udp && !listener.transport.is_stream() => {
+                    &mut dropped.unsupported_method
                 }
                 (Class::Request, method) if is_relaying && is_turn_request(method) => {
                     return self.turn(&Request::new(now, *listener, tuple, message), payload);

@@ -111,6 +111,8 @@ const SERVE: &[Row] = &[
     ("--relay-secret-file", "/nonexistent/file", "No such file"),
     ("--relay-shared-ports", "1000-9000", "1 to 256 ports"),
     ("--relay-kernel", "x", SWITCH),
+    ("--relay-no-http", "x", SWITCH),
+    ("--relay-no-udp", "x", SWITCH),
     ("--secret-file", "/nonexistent/file", "No such file"),
     ("--seed", "192.168.1.10:4369", "NAME@HOST:PORT"),
     ("--seed-token", "tiny", "characters"),

@@ -8,11 +8,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use meetpoint_test_support::binary::{Server, meetpoint};
 use meetpoint_test_support::command::{fails, succeeds};
 use meetpoint_test_support::port::free_ports;
-use meetpoint_test_support::turn_client::{Client, TRANSPORT};
-use meetpoint_turn::Secret;
+use meetpoint_test_support::turn_client::{Client, TRANSPORT, Wire};
 use meetpoint_turn::credentials::mint;
-use meetpoint_turn::message::{ALLOCATE, CREATE_PERMISSION};
-use tokio::net::UdpSocket;
+use meetpoint_turn::message::{ALLOCATE, BINDING, CREATE_PERMISSION, Class, Message, TransactionId};
+use meetpoint_turn::{Secret, Writer};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpStream, UdpSocket};
 
 use super::scratch::Scratch;
 
@@ -68,6 +69,24 @@ fn addresses_and_limits_are_translated() {
     check("min-port=60000 max-bps=64000", "relay-ports=60000-65535 relay-rate=128000");
     check("multiplex-peer relay-threads=4", "relay-shared-ports=3480-3487 stun-threads=4");
     check("cert=/tls/cert.pem pkey=/tls/key.pem", "tls-cert=/tls/cert.pem tls-key=/tls/key.pem");
+}
+
+#[test]
+fn listener_restrictions_are_kept() {
+    check("listening-ip=10.0.0.5", "http=10.0.0.5:8080 relay-no-http=true");
+    check("no-tcp", "stun-tcp=off relay-no-http=true");
+    check("no-tls", "stun-tls=off relay-no-http=true");
+    check("no-udp", "relay-no-udp=true");
+
+    for unknown in [
+        "listening-ip=${IP}",
+        "listening-ip=lan",
+        "listening-device=eth1",
+        "listening-device=eth1 listening-ip=0.0.0.0",
+    ] {
+        check(unknown, "stun=[127.0.0.1:3478] http=127.0.0.1:8080");
+    }
+    check("listening-device=eth1 listening-ip=10.0.0.5", "stun=[10.0.0.5:3478]");
 }
 
 #[test]
@@ -165,4 +184,39 @@ async fn the_imported_server_relays_with_the_same_secrets_and_rules() {
         let mut over_quota = Client::with(relay, &username, &password).await;
         assert_eq!(over_quota.code(ALLOCATE, &[TRANSPORT], None).await, Some(486));
     }
+}
+
+#[tokio::test]
+async fn the_imported_server_only_serves_turn_where_coturn_did() {
+    let dir = Scratch::new();
+    let port = free_ports(2);
+    import(&dir, format!("listening-ip=127.0.0.1\nlistening-port={port}\nno-tls\nno-udp"));
+
+    let mut command = Command::new(meetpoint());
+    command.current_dir(dir.path());
+    let flags = ["--config", "meetpoint.toml", "--http", "127.0.0.1:0"];
+    let server = Server::start(command, &dir.path().join("data"), &flags);
+    let relay = SocketAddr::from(([127, 0, 0, 1], port));
+    let request = |method| Writer::new(Class::Request, method, TransactionId([1; 12])).finish();
+
+    let tcp = TcpStream::connect(relay).await.expect("the TURN port should be open");
+    Client::over(Wire::stream(tcp), &server.data, "anna").await.allocate().await;
+    assert_eq!(server.operate_here("GET", "/readyz", "").0, 200);
+
+    // Responses arrive in order, so the first request was dropped.
+    let mut udp = Wire::udp(relay);
+    udp.send(&request(ALLOCATE)).await;
+    udp.send(&request(BINDING)).await;
+    assert_eq!(Message::parse(&udp.receive().await).expect("the response should be STUN").method(), BINDING);
+
+    let mut http = TcpStream::connect(server.http).await.expect("the HTTP port should be open");
+    http.write_all(&request(ALLOCATE)).await.expect("the request should be sent");
+    assert!(http.read_u8().await.is_err());
+
+    let (_, problem) = server.ask_here("", "POST", "/v1/control/relay/open", "");
+    assert!(problem.to_string().contains("--relay-no-http"), "{problem}");
+
+    let (_, credentials) = server.operate_here("POST", "/v1/relay/credentials", r#"{"user":"anna"}"#);
+    let offered = credentials.to_string();
+    assert!(offered.contains("transport=tcp") && !offered.contains("transport=udp"), "{offered}");
 }

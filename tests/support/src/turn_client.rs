@@ -42,7 +42,7 @@ pub fn fresh_socket(server: SocketAddr, bind: impl Fn() -> std::net::UdpSocket) 
 }
 
 impl Wire {
-    fn udp(server: SocketAddr) -> Self {
+    pub fn udp(server: SocketAddr) -> Self {
         Self::Udp(fresh_socket(server, || std::net::UdpSocket::bind("127.0.0.1:0").expect("a socket")))
     }
 

@@ -19,12 +19,13 @@ use crate::sockets::StreamKind;
 #[derive(Debug, Clone)]
 pub struct RelayHandle {
     inboxes: Inboxes,
-    adopted: mpsc::Sender<Adopted>,
+    /// `None` if the relay is disabled on the HTTP port.
+    adopted: Option<mpsc::Sender<Adopted>>,
     guest: Option<SecretId>,
 }
 
 impl RelayHandle {
-    pub(crate) fn new(inboxes: Inboxes, adopted: mpsc::Sender<Adopted>) -> Self {
+    pub(crate) fn new(inboxes: Inboxes, adopted: Option<mpsc::Sender<Adopted>>) -> Self {
         Self { inboxes, adopted, guest: None }
     }
 
@@ -57,6 +58,12 @@ impl RelayHandle {
         Some(all)
     }
 
+    /// Returns whether the relay serves the HTTP port. If not, [`Self::adopt`] closes connections.
+    #[must_use]
+    pub const fn serves_http(&self) -> bool {
+        self.adopted.is_some()
+    }
+
     /// Takes over the connection of a STUN or TURN client that arrived on the HTTP port.
     ///
     /// The relay's connection limits apply. The returned channel reports whether the connection was
@@ -68,8 +75,10 @@ impl RelayHandle {
         kind: StreamKind,
     ) -> oneshot::Receiver<std::io::Result<()>> {
         let (admitted, admission) = oneshot::channel();
+        let Some(adopted) = &self.adopted else { return admission };
+
         // If the server is ending the connection is dropped.
-        let _ = self.adopted.send(Adopted { stream: Box::new(stream), source, kind, admitted }).await;
+        let _ = adopted.send(Adopted { stream: Box::new(stream), source, kind, admitted }).await;
         admission
     }
 

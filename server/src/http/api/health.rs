@@ -181,8 +181,11 @@ async fn try_all(app: &App) -> Vec<Check> {
             match app.stun.relay() {
                 // Without its address the relay refuses every allocation as if it were full, which the probe would accept.
                 Some(_) if !app.stun.addresses.has_relay_ips() => false,
-                Some(_) => relay::round_trip(&app.service, app.stun.probe_addr).await.is_ok(),
-                None => true,
+                // The probe is a UDP client.
+                Some(_) if app.stun.allows_turn_over_udp => {
+                    relay::round_trip(&app.service, app.stun.probe_addr).await.is_ok()
+                }
+                _ => true,
             }
         },
     );

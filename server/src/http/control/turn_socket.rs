@@ -55,6 +55,12 @@ impl Destination {
     /// Connects to this server's relay. This precedes the HTTP response, so that a client that
     /// exceeds a limit learns the reason.
     pub(crate) async fn local(relay: &RelayHandle, source: SocketAddr) -> Result<Self, Problem> {
+        if !relay.serves_http() {
+            let reason =
+                "TURN is disabled on the HTTP port (--relay-no-http); connect to a TURN port instead";
+            return Err(Problem::new(ProblemCode::RelayOff, reason));
+        }
+
         let (near, far) = tokio::io::duplex(BUFFER_BYTES);
         let admission = relay.adopt(far, source, StreamKind::Tcp).await;
 

@@ -98,6 +98,9 @@ pub(crate) struct WebAccess {
     pub(crate) tcp: Option<u16>,
     /// An additional port for TURN over TLS.
     pub(crate) tls: Option<u16>,
+    /// Whether TURN over UDP is disabled.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) no_udp: bool,
 }
 
 /// A server's region and addresses.

@@ -45,6 +45,7 @@ pub(crate) struct Responder {
     acme_names: Vec<HostName>,
     web_tcp: Option<u16>,
     web_tls: Option<u16>,
+    no_udp: bool,
 }
 
 /// Answers one link of a home server, about the allocations that were made with its credentials.
@@ -74,12 +75,13 @@ impl Responder {
             acme_names: config.acme_names(),
             web_tcp: config.web_port_for_tcp(!listen_addrs.tcp.is_empty()),
             web_tls: config.web_port_for_tls(!listen_addrs.tls.is_empty()),
+            no_udp: !config.allows_turn_over_udp(),
         }
     }
 
     pub(crate) fn web_access(&self) -> WebAccess {
         let name = self.own_names.iter().find(|name| self.identity.is_certified(name)).cloned();
-        WebAccess { name, tcp: self.web_tcp, tls: self.web_tls }
+        WebAccess { name, tcp: self.web_tcp, tls: self.web_tls, no_udp: self.no_udp }
     }
 
     pub(crate) fn for_guest(&self, guest: SecretId) -> GuestResponder {

@@ -1,6 +1,6 @@
 //! Translates coturn's addresses, listeners and certificate.
 
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
 use meetpoint_proto::addr::is_public;
@@ -26,7 +26,7 @@ pub(super) fn translate(import: &mut Import) -> Option<NatMapping> {
     let (external, mapping) = external_ip(import).unzip();
     let mapping = mapping.flatten();
     let private = mapping.map(|mapping| mapping.private);
-    let listening = local_ips(import, "listening-ip", 2, private);
+    let listening = listening_ips(import, private);
     let relay = relay_ips(import, &listening, private);
 
     match external.or_else(|| relay.iter().find(|ip| is_public(**ip)).map(ToString::to_string)) {
@@ -81,6 +81,28 @@ fn parse_external(value: &str) -> Result<(String, Option<NatMapping>), String> {
     let private = private.map_err(|_| format!("expected PUBLIC or PUBLIC/PRIVATE, found {value:?}"))?;
     let mapping = private.map(|private| NatMapping { public: host.parse().ok(), private });
     Ok((host.to_owned(), mapping))
+}
+
+/// Returns the addresses to listen on, or an empty list for all of them.
+fn listening_ips(import: &mut Import, mapped: Option<IpAddr>) -> Vec<IpAddr> {
+    let has_ip = import.contains("listening-ip");
+    let has_device = import.contains("listening-device");
+    let ips = local_ips(import, "listening-ip", 2, mapped);
+
+    // A restriction that cannot be translated must not turn into a listener on every address.
+    let is_restriction_lost = if ips.is_empty() {
+        has_ip || has_device
+    } else {
+        has_device && ips.iter().any(IpAddr::is_unspecified)
+    };
+    if is_restriction_lost {
+        import.note(
+            "The server only listens on loopback, because coturn's addresses could not be determined. \
+             Set listening-ip to a specific IP address, and import the file again.",
+        );
+        return vec![Ipv4Addr::LOCALHOST.into()];
+    }
+    ips
 }
 
 /// Selects up to `limit` addresses per family, starting with those that remote clients can reach.
@@ -138,6 +160,10 @@ fn listeners(import: &mut Import, ips: &[IpAddr]) {
 
     import.set_list("stun", addrs(port));
     alternate_port(import, port);
+    if let Some(line) = import.take_switch("no-udp") {
+        import.set("relay-no-udp", true);
+        import.remark(Section::Check, &line, "TURN over UDP is disabled, but STUN over UDP remains enabled");
+    }
 
     // Each listener accepts both transports, but the two cannot bind the same port.
     if !has_tcp {
@@ -168,13 +194,32 @@ fn listeners(import: &mut Import, ips: &[IpAddr]) {
     }
 
     let http_port = (HTTP_PORT..u16::MAX).find(|free| ![port, tls_port].contains(free)).unwrap_or(HTTP_PORT);
-    if http_port != HTTP_PORT {
-        import.set("http", SocketAddr::new(ANY_IP, http_port).to_string());
+    http_listener(import, ips, http_port);
+}
+
+/// Configures the HTTP port, which coturn does not have, so that it does not expose the relay.
+fn http_listener(import: &mut Import, ips: &[IpAddr], port: u16) {
+    let is_private = ips.iter().all(|ip| !ip.is_unspecified() && !is_public(*ip));
+    let ip = match ips.first() {
+        Some(first) if is_private => *first,
+        _ => ANY_IP,
+    };
+
+    if is_private || port != HTTP_PORT {
+        import.set("http", SocketAddr::new(ip, port).to_string());
     }
+    import.set("relay-no-http", true);
+
+    let scope = if is_private { ip.to_string() } else { "all addresses".to_owned() };
+    let example = SocketAddr::new(ip, 8090);
     import.note(format!(
-        "Meetpoint also serves its API on TCP port {http_port} on all addresses. If that port is in \
-         use, set another one, for example `http = \"[::]:8090\"`."
+        "Meetpoint also serves its API on TCP port {port} on {scope}. If that port is in use, set \
+         another one, for example `http = \"{example}\"`."
     ));
+    import.note(
+        "TURN is disabled on the HTTP port. Remove relay-no-http if you use Meetpoint nodes in web \
+         pages or behind HTTP proxies.",
+    );
 }
 
 fn alternate_port(import: &mut Import, port: u16) {

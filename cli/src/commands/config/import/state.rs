@@ -49,6 +49,11 @@ impl Import {
         Self { unread, settings: Vec::new(), remarks: Vec::new() }
     }
 
+    /// Returns whether an unread line sets this option, even to an unusable value.
+    pub(super) fn contains(&self, key: &str) -> bool {
+        self.unread.iter().any(|line| line.key == key)
+    }
+
     /// Takes all lines that no step has read.
     pub(super) fn take_rest(&mut self) -> Vec<Line> {
         std::mem::take(&mut self.unread)

@@ -10,7 +10,6 @@ type Reasons = &'static [(&'static str, &'static str)];
 /// Boolean options that only make a difference if they are enabled.
 const UNSUPPORTED_SWITCHES: Reasons = &[
     ("no-auth", "the relay always requires credentials; set relay-secret or add a static user"),
-    ("no-udp", "the UDP listener cannot be disabled; block its port in your firewall"),
     (
         "no-stun secure-stun",
         "STUN Binding requests are always accepted without credentials, subject to stun-budget",

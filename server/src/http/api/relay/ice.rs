@@ -136,7 +136,7 @@ fn of_servers(app: &App, via: Option<&Via>, client: &Client<'_>) -> Vec<Offer> {
             site.relay.tls = ports.tls;
         }
 
-        let urls = urls(&site, name, web.tcp, web.tls);
+        let urls = without_disabled(urls(&site, name, web.tcp, web.tls), web);
         Offer::new(relay, &site, urls, (client.username.to_owned(), client.password.to_owned()))
     };
     let is_asked = |relay: &Relay| match via {
@@ -165,7 +165,7 @@ fn of_seeds(app: &App, cluster: &Cluster, client: &Client<'_>) -> Vec<Offer> {
                 urls(&site, None, None, None)
             }
         };
-        Offer::new(Some(&relay), &site, urls, credential)
+        Offer::new(Some(&relay), &site, without_disabled(urls, &relay.report.web), credential)
     };
     let relays = &app.links.linker.sites.relays;
     cluster.seeds.iter().filter_map(|seed| relays.of_seed(&cluster.name, seed)).filter_map(offer).collect()
@@ -198,6 +198,14 @@ fn urls(site: &Site, certified: Option<Host>, web_tcp: Option<u16>, web_tls: Opt
     let tls = site.relay.tls.into_iter().chain(web_tls);
     urls.extend(tls.map(|port| format!("turns:{host}:{port}?transport=tcp")));
     urls.dedup();
+    urls
+}
+
+/// Removes the URLs for TURN over UDP if the relay does not accept it.
+fn without_disabled(mut urls: Vec<String>, web: &WebAccess) -> Vec<String> {
+    if web.no_udp {
+        urls.retain(|url| !url.ends_with("?transport=udp"));
+    }
     urls
 }
 
