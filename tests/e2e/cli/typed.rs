@@ -4,6 +4,8 @@
 use std::fs::{self, File};
 use std::process::Command;
 
+use meetpoint_server::Invocation;
+
 use crate::cli::scratch::Scratch;
 
 const EXPLAIN: &str = "config explain serve";
@@ -112,4 +114,37 @@ fn error_names_the_mistake_in_the_value() {
     }
     assert_refused(run(&dir, &format!("{EXPLAIN} --relay-ports=5000\u{2013}6000"), &[]), "U+2013");
     assert_refused(run(&dir, "config explain node --name=büro", &[]), "position 2");
+}
+
+#[test]
+fn flags_in_other_styles_are_accepted() {
+    let dir = Scratch::new();
+    for flags in [
+        "-nodeAddr=20.0.7.2:8000 -nodeNetworkType=PUBLIC",
+        "-node-addr 20.0.7.2:8000 --nodeNetworkType PUBLIC",
+        "--node_addr=20.0.7.2:8000 -LogLevel warn",
+    ] {
+        let (code, stderr) = run(&dir, &format!("config explain node -name a {flags}"), &[]);
+        assert_eq!(code, Some(0), "{flags}: {stderr}");
+    }
+
+    assert_eq!(run(&dir, "-version", &[]).0, Some(0));
+    assert_refused(run(&dir, "config explain serve -http=here", &[]), "--http");
+    assert_refused(run(&dir, "config explain serve -openJoin=false", &[]), "--open-join");
+}
+
+#[test]
+fn values_that_look_like_flags_are_not_respelled() {
+    for (line, path, id) in [
+        ("rooms close -logLevel", &["rooms", "close"][..], "room"),
+        ("config import -- -logLevel", &["config", "import"][..], "file"),
+    ] {
+        let argv = ["meetpoint"].into_iter().chain(line.split(' ')).map(Into::into);
+        let layered = Invocation::new(meetpoint_cli::command(), argv).read().expect("the line should parse");
+        let matches =
+            path.iter().try_fold(&layered.matches, |matches, name| matches.subcommand_matches(name));
+
+        let value = matches.and_then(|matches| matches.get_raw(id)?.next()?.to_str());
+        assert_eq!(value, Some("-logLevel"), "{line}");
+    }
 }

@@ -1,5 +1,7 @@
 //! Normalizes a command line before parsing by trimming whitespace around values and removing flags
 //! with empty values. Spaces are preserved in [free text](super::free_text).
+//!
+//! Flags in other styles, such as Go's `-nodeAddr`, are converted to their standard spelling.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -16,8 +18,15 @@ pub(super) fn normalize(command: &Command, argv: impl IntoIterator<Item = OsStri
     let trimmed = argv.into_iter().enumerate().map(|(at, word)| {
         is_ours &= word != "--";
         if !is_ours {
-            word
-        } else if at > 0 && scanner.advance(&word.to_string_lossy()).is_some_and(free_text::is_taken_by) {
+            return word;
+        }
+        if at == 0 {
+            return trimmed(word);
+        }
+
+        let respelled = word.to_str().and_then(|text| scanner.respell(text));
+        let word = respelled.map_or(word, OsString::from);
+        if scanner.advance(&word.to_string_lossy()).is_some_and(free_text::is_taken_by) {
             free_text::clean(word)
         } else {
             trimmed(word)

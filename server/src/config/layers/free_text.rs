@@ -7,6 +7,8 @@ use std::ffi::{OsStr, OsString};
 use clap::{Arg, Command};
 use meetpoint_proto::text::trim;
 
+use super::HELP_FLAGS;
+
 /// The IDs of these arguments, in addition to those that end with `_claim`.
 const IDS: [&str; 7] = ["owner", "owner_prefix", "reason", "room", "rooms", "tags", "user"];
 
@@ -69,6 +71,32 @@ impl<'a> Scanner<'a> {
         let positional = self.command.get_positionals().nth(self.positionals_seen);
         self.positionals_seen += 1;
         positional
+    }
+
+    /// Returns the standard spelling of the next word if it is a long flag in any style, such as
+    /// `-nodeAddr=VALUE` or `--node_addr`.
+    pub(super) fn respell(&self, word: &str) -> Option<String> {
+        // A message, a room or a secret may look like a flag.
+        let receiver = self.pending.or_else(|| self.command.get_positionals().nth(self.positionals_seen));
+        if receiver.is_some_and(Arg::is_allow_hyphen_values_set) {
+            return None;
+        }
+
+        let (name, value) = word.split_at(word.find('=').unwrap_or(word.len()));
+        let name = trim(name);
+        if !name.starts_with('-') || self.flag(name).is_some() {
+            return None;
+        }
+
+        let letters = |name: &str| name.replace(['-', '_'], "").to_ascii_lowercase();
+        let wanted = letters(name);
+        let longs = self
+            .known
+            .iter()
+            .rev()
+            .flat_map(|arg| arg.get_long().into_iter().chain(arg.get_all_aliases().unwrap_or_default()));
+        let long = longs.chain(HELP_FLAGS).find(|long| letters(long) == wanted)?;
+        Some(format!("--{long}{value}"))
     }
 
     fn flag(&self, word: &str) -> Option<&'a Arg> {

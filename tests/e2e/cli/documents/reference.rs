@@ -67,6 +67,8 @@ variable.
 
 * Flags take precedence over environment variables, which take precedence over the `--config` file.
   If a setting appears in none of them, its default is used.
+* Flags also work with a single dash, in camel case or with underscores, so `-nodeAddr` means
+  `--node-addr`. Where a command expects a message or a room name, such a word is read as that value.
 * To set a repeatable flag from the environment, use a comma-separated list:
   `MEETPOINT_STUN=203.0.113.10:3478,203.0.113.11:3478`.
 * To set a flag that takes no value from the environment, use `true` or `false`:
