@@ -101,6 +101,9 @@ export function reachabilityShape(node) {
 /** Turns an enumerated value from the API into a label. */
 export const capitalized = (word) => word && word[0].toUpperCase() + word.slice(1);
 
+/** Returns a node's NAT mapping behavior, and marks it if it is only assumed. */
+export const natMapping = (node) => (node?.mapping_assumed ? 'endpoint-independent (assumed)' : node?.mapping);
+
 /** A kind of path: its line and its name. */
 export function path(name) {
   const known = PATHS[name] ? name : 'none';

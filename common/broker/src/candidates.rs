@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::wire::{Candidate, CandidateKind, MAX_GUESSED_PORTS, PortWindow};
-use meetpoint_proto::{Allocator, EffectiveNetwork, Mapping};
+use meetpoint_proto::{Allocator, EffectiveNetwork, Mapping, NatBehavior};
 
 use crate::Broker;
 use crate::pages::{is_on_member_relay, uses_member_relay};
@@ -145,12 +145,15 @@ fn has_common_prefix(a: IpAddr, b: IpAddr) -> bool {
 
 /// Returns the range of external ports that a node may send from if its NAT is symmetric.
 ///
-/// The ports are derived from the NAT behavior that the node reported, but the IP address is always
+/// The ports are derived from the node's self-reported `behavior`, but the IP address is always
 /// one that the server has observed.
-pub(crate) fn window(effective: EffectiveNetwork, node: &Presence) -> Option<PortWindow> {
-    let behavior = node.behavior?;
-    let is_symmetric =
-        matches!(behavior.mapping, Some(Mapping::AddressDependent | Mapping::AddressAndPortDependent));
+pub(crate) fn window(
+    effective: EffectiveNetwork,
+    node: &Presence,
+    behavior: Option<NatBehavior>,
+) -> Option<PortWindow> {
+    let behavior = behavior?.for_planning();
+    let is_symmetric = behavior.mapping.is_some_and(Mapping::is_symmetric);
     if effective != EffectiveNetwork::Public || !is_symmetric {
         return None;
     }

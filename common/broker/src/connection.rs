@@ -92,6 +92,7 @@ impl Broker {
                 self.candidates(now, conn, host, mapped);
             }
             ClientMessage::DialBackSeen { nonce } => self.dial_back_seen(now, conn, nonce),
+            ClientMessage::DialBackInconclusive { nonce } => self.dial_back_inconclusive(conn, nonce),
             ClientMessage::Unsolicited { ticket } => self.unsolicited(now, conn, ticket),
             ClientMessage::Behavior { behavior } => self.handle_nat_behavior(now, conn, behavior),
             ClientMessage::Connect { request, peer, wait, .. } => {

@@ -113,12 +113,14 @@ impl Broker {
         let timeout = timeout + presence.ping.rtt.unwrap_or(UNKNOWN_RTT) * 2;
         presence.has_hurried |= next > now;
         presence.last_dial_back = Some(now);
-        presence.dial_back = Some(Box::new(DialBackRun { nonce, to }));
+        let run = DialBackRun { nonce, to, is_conclusive: true };
+        presence.dial_back = Some(Box::new(run));
         presence.review_at = None;
-        if self.send_dial_back(conn, DialBackRun { nonce, to }) {
+        if self.send_dial_back(conn, run) {
             self.timers.set(Timer::Discovery(conn), Some(now + timeout));
         } else {
             // Without a second address or a witness the server can prove nothing, so there is nothing to wait for.
+            self.dial_back_inconclusive(conn, nonce);
             self.discovery_timeout(now, conn);
         }
     }
@@ -137,6 +139,15 @@ impl Broker {
         self.go_on(now, conn);
     }
 
+    /// Records that the node must not be blamed if this dial-back ends without a proof. Another
+    /// witness may still provide one.
+    pub(crate) fn dial_back_inconclusive(&mut self, conn: ConnId, nonce: DialBackNonce) {
+        let run = self.presence_mut(conn).and_then(|presence| presence.dial_back.as_mut());
+        if let Some(run) = run.filter(|run| run.nonce == nonce) {
+            run.is_conclusive = false;
+        }
+    }
+
     fn note_proof(&mut self, conn: ConnId, to: SocketAddr, proof: Proof) {
         let Some(presence) = self.presence_mut(conn) else { return };
         for mapping in presence.observed.iter_mut().chain(&mut presence.mapped) {
@@ -153,7 +164,8 @@ impl Broker {
 
         match presence.dial_back.take() {
             Some(run) => {
-                self.note_proof(conn, run.to, Proof::Missing);
+                let proof = if run.is_conclusive { Proof::Missing } else { Proof::Untestable };
+                self.note_proof(conn, run.to, proof);
                 self.conclude(now, conn);
                 self.go_on(now, conn);
             }
@@ -173,6 +185,7 @@ impl Broker {
             true => StunOutcome::NoAnswer,
             false if presence.has_proof() && presence.is_open => StunOutcome::Unsolicited,
             false if presence.has_proof() => StunOutcome::Proven,
+            false if discovery.must_prove && presence.is_untestable() => StunOutcome::Untested,
             false => StunOutcome::Answered,
         };
         let cluster = self.clusters.get(&presence.cluster);
@@ -214,8 +227,11 @@ impl Broker {
         if presence.observed.is_empty() {
             return;
         }
-        for mapping in presence.observed.iter_mut().chain(&mut presence.mapped) {
-            mapping.proof = Proof::Untried;
+        // Every address is tested once before any is tested again.
+        if presence.reachable_at().all(|mapping| mapping.proof != Proof::Untried) {
+            for mapping in presence.observed.iter_mut().chain(&mut presence.mapped) {
+                mapping.proof = Proof::Untried;
+            }
         }
         let known = presence.class;
         self.timers.set(Timer::Discovery(conn), Some(now + interval));
@@ -239,7 +255,14 @@ impl Broker {
     pub(crate) fn review_openness(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
         let is_met = presence.reached_by.is_some() && presence.reached_by == presence.unsolicited;
-        if is_met && presence.proven_reachable() && presence.has_proof() && !presence.is_open {
+        if !is_met || presence.is_open {
+            return;
+        }
+
+        if presence.is_declared_public() {
+            presence.is_open = true;
+            self.handle_mapping_change(now, conn);
+        } else if presence.proven_reachable() && presence.has_proof() {
             presence.is_open = true;
             self.conclude(now, conn);
         }

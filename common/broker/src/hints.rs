@@ -34,7 +34,9 @@ impl Hints {
     /// A node at this address has told its NAT behavior.
     pub(crate) fn note(&mut self, now: Instant, cluster: &ClusterName, source: IpAddr, found: NatBehavior) {
         // Without a NAT there is nothing to measure.
-        if found.mapping.is_none_or(|mapping| mapping == Mapping::None) || source.is_loopback() {
+        let has_nat =
+            found.is_mapping_assumed() || found.mapping.is_some_and(|mapping| mapping != Mapping::None);
+        if !has_nat || source.is_loopback() {
             return;
         }
         let place = (cluster.clone(), principal(source));

@@ -8,7 +8,8 @@
 //! is either *active* (sends checks right away) or *passive* (waits for the peer's checks).
 //!
 //! A target that is known to be publicly reachable is passive. It does not need to open a NAT
-//! mapping, and any check it receives confirms that it accepts unsolicited traffic.
+//! mapping, and any check it receives confirms that it accepts unsolicited traffic. A target that
+//! has only declared itself PUBLIC is passive until it has received one such check.
 //!
 //! The requester is normally active even if it is publicly reachable, which saves half a round
 //! trip. The exception is a reachable requester that might send from a port the server has not
@@ -17,12 +18,13 @@
 use std::time::{Duration, Instant};
 
 use hkdf::Hkdf;
-use meetpoint_proto::wire::{Introduction, ServerMessage};
-use meetpoint_proto::{Mapping, NodeId, TicketId, TicketKey};
+use meetpoint_proto::wire::{Introduction, ServerMessage, TAKES_ONE_ADDRESS};
+use meetpoint_proto::{Mapping, NatBehavior, NetworkClass, NodeId, TicketId, TicketKey, addr};
 use sha2::Sha256;
 
 use crate::api::{ConnId, Event, Output};
 use crate::candidates::window;
+use crate::source::same_site;
 use crate::state::{Presence, Ticket, Timer};
 use crate::{Broker, millis};
 
@@ -38,6 +40,19 @@ pub(crate) enum Cause {
     /// The broker has learned more about the nodes' NATs or addresses since their last
     /// introduction.
     NewInformation,
+    /// An early inbound packet has probably moved this node's mapping, so its port must be guessed.
+    MovedPort(NodeId),
+}
+
+impl Cause {
+    /// Returns the NAT behavior that the introduction attributes to `node`.
+    fn behavior_of(self, node: &Presence) -> Option<NatBehavior> {
+        if self == Self::MovedPort(node.node) {
+            node.behavior.map(NatBehavior::with_moved_port)
+        } else {
+            node.behavior
+        }
+    }
 }
 
 impl Broker {
@@ -69,9 +84,9 @@ impl Broker {
                 start_in_ms: start_delay_ms(own, peer),
                 expires_in_ms,
                 active,
-                own: own.behavior,
-                peer: peer.behavior,
-                window: window(effective, peer),
+                own: behavior_for(own, cause.behavior_of(own)),
+                peer: behavior_for(own, cause.behavior_of(peer)),
+                window: window(effective, peer, cause.behavior_of(peer)),
                 peer_rtt_ms: peer.ping.rtt.and_then(|rtt| u32::try_from(millis(rtt)).ok()),
                 probe: false,
                 traceparent: None,
@@ -80,13 +95,12 @@ impl Broker {
             };
 
         // At least one side must send first. If both nodes are reachable, the requester does.
-        let requester_active =
-            !requester.proven_reachable() || target.proven_reachable() || has_fixed_port(requester);
-        let target_active = !target.proven_reachable();
+        let target_active = !target.proven_reachable() && !tests_declaration(now, requester, target);
+        let requester_active = !requester.proven_reachable() || !target_active || has_fixed_port(requester);
 
         let requests = match cause {
             Cause::Request(request) => vec![request],
-            Cause::NewInformation => Vec::new(),
+            Cause::NewInformation | Cause::MovedPort(_) => Vec::new(),
         };
         let to_target = direction_key(&secret, &ticket, &requester.node, &target.node);
         let to_requester = direction_key(&secret, &ticket, &target.node, &requester.node);
@@ -110,6 +124,7 @@ impl Broker {
             direct_after: None,
             is_nat_unknown: requester.behavior.is_none() || target.behavior.is_none(),
             is_target_passive: !target_active,
+            retry_from: (!matches!(cause, Cause::MovedPort(_))).then_some(now),
         };
 
         self.watch_introduced(now, requester_conn, record.nodes[1], for_requester.permit.as_deref());
@@ -117,6 +132,7 @@ impl Broker {
         self.tickets.insert(ticket, record);
         self.note_pair(now, [requester_conn, target_conn], ticket);
         self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.ticket_lifetime));
+        self.schedule_retry(now, ticket);
 
         self.send_relay_list(requester_conn);
         self.send_relay_list(target_conn);
@@ -141,15 +157,34 @@ impl Broker {
 fn has_fixed_port(presence: &Presence) -> bool {
     let mapping = presence.behavior.and_then(|behavior| behavior.mapping);
     matches!(mapping, Some(Mapping::None | Mapping::EndpointIndependent))
+        || presence.behavior.is_some_and(|behavior| behavior.is_mapping_assumed())
+}
+
+/// Returns a NAT behavior in the form that `recipient` needs. Older nodes make no assumptions of
+/// their own, but both sides must arrive at matching plans.
+fn behavior_for(recipient: &Presence, behavior: Option<NatBehavior>) -> Option<NatBehavior> {
+    if recipient.revision < TAKES_ONE_ADDRESS { behavior.map(NatBehavior::for_planning) } else { behavior }
+}
+
+/// Returns whether this introduction can show that a target which has declared itself PUBLIC
+/// accepts unsolicited traffic from the internet.
+fn tests_declaration(now: Instant, requester: &Presence, target: &Presence) -> bool {
+    let is_unconfirmed = target.class.is_some_and(|found| found.class == NetworkClass::PublicReachable);
+    if !is_unconfirmed || target.review_at.is_some_and(|at| now < at) {
+        return false;
+    }
+
+    requester.mappings_or_claim().filter(|from| addr::is_public(from.ip())).any(|from| {
+        target.mappings().any(|to| from.is_ipv4() == to.is_ipv4() && !same_site(from.ip(), to.ip()))
+    })
 }
 
 /// Returns how long `own` has to wait so that it starts at the same time as `peer`.
 ///
 /// The node that is closer to the server receives its introduction first, so it waits for half the
-/// difference between the two round-trip times.
+/// difference between the two round-trip times. If either is unknown, neither node waits.
 fn start_delay_ms(own: &Presence, peer: &Presence) -> u32 {
-    let own_rtt = own.ping.rtt.unwrap_or_default();
-    let peer_rtt = peer.ping.rtt.unwrap_or_default();
+    let Some((own_rtt, peer_rtt)) = own.ping.rtt.zip(peer.ping.rtt) else { return 0 };
     let delay = peer_rtt.saturating_sub(own_rtt) / 2;
 
     u32::try_from(millis(delay.min(MAX_START_DELAY))).unwrap_or(0)

@@ -227,6 +227,9 @@ impl Broker {
                 self.stop_discovery(conn);
                 self.end_probation(conn);
                 let relayed = self.presence(conn).is_some_and(Presence::is_page);
+                let is_open = class == NetworkClass::PublicReachable
+                    && self.presence(conn).is_some_and(|presence| presence.is_open);
+                let class = if is_open { NetworkClass::PublicOpen } else { class };
                 self.settle(conn, Found { class, evidence, relayed }, result.row);
                 self.review_witness(now, conn);
             }
@@ -335,7 +338,13 @@ impl Broker {
                     self.end_probation(conn);
                     self.settle(conn, found, row);
                 }
-                (_, Err(code)) => self.refuse(now, conn, Refusal::new(code)),
+                (_, Err(code)) => {
+                    let mut refusal = Refusal::new(code);
+                    if let Some(addr) = self.presence(conn).and_then(|presence| presence.mappings().next()) {
+                        refusal = refusal.detail(format!("test packets sent to {addr} did not arrive"));
+                    }
+                    self.refuse(now, conn, refusal);
+                }
             },
             Admission::Admit { .. } => self.apply_admission_result(now, conn, &result),
         }

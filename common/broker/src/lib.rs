@@ -75,6 +75,7 @@ mod removals;
 mod reports;
 mod requests;
 mod resumption;
+mod retries;
 mod returns;
 mod rooms;
 mod round_trips;
@@ -302,6 +303,7 @@ impl Broker {
                 Timer::Probation(conn) => self.probation_timeout(now, conn),
                 Timer::Request(conn, request) => self.request_timeout(now, conn, request),
                 Timer::Ticket(ticket) => self.ticket_timeout(now, ticket),
+                Timer::Retry(ticket) => self.retry(now, ticket),
                 Timer::Lease(key) => self.lease_due(now, key.0, key.1),
                 Timer::Forget(key) => self.outputs.push_back(Output::Forget { cluster: key.0, node: key.1 }),
                 Timer::Return(_) => {}

@@ -21,7 +21,7 @@ mod symptoms;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use meetpoint_proto::join::Transcript;
 use meetpoint_proto::wire::{Challenge, Hello, Refusal};
@@ -141,8 +141,10 @@ pub(crate) struct Ticket {
     pub(crate) direct_after: Option<Duration>,
     /// The NAT behavior of one side was not known.
     pub(crate) is_nat_unknown: bool,
-    /// The target is proven to be reachable, and only answers.
+    /// Whether the target waits for the requester's checks.
     pub(crate) is_target_passive: bool,
+    /// When the attempt began, or `None` if it must not be retried with another strategy.
+    pub(crate) retry_from: Option<Instant>,
 }
 
 /// The broker's deadlines. Large variants are boxed, because each member has several timers.
@@ -163,6 +165,8 @@ pub(crate) enum Timer {
     Probation(ConnId),
     Request(ConnId, u32),
     Ticket(TicketId),
+    /// A ticket should have led to a direct path by now.
+    Retry(TicketId),
     /// More permits and room updates may be sent.
     Backlog(ConnId),
     /// The grace period after a node's last presence ends.

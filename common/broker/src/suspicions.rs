@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::wire::{StunServer, relay_key};
+use meetpoint_proto::wire::{StunServer, TAKES_ONE_ADDRESS, relay_key};
 use meetpoint_proto::{ClusterName, Code, EffectiveNetwork, Mapping, NatBehavior, NodeId, SeedName, addr};
 
 use crate::Broker;
@@ -31,9 +31,6 @@ const EVIDENCE_LIFETIME: Duration = Duration::from_secs(10 * 60);
 /// The time without a rewritten request after which an intact one shows that the proxy is gone. It
 /// exceeds the keepalive interval, because a proxy for only one IP version makes the two alternate.
 const REWRITE_LIFETIME: Duration = Duration::from_secs(40);
-/// Starting with this protocol revision, a node behind a NAT reports `mapping` or `early_inbound`
-/// whenever the alternate port responds.
-const TESTS_ALTERNATE_PORT: u16 = 7;
 
 impl Broker {
     /// Returns the problems that servers and seeds are currently suspected of.
@@ -240,10 +237,11 @@ impl StunClient<'_> {
     /// Returns `None` if the member's report does not show whether the alternate port responds.
     fn reaches_alternate_port(&self) -> Option<bool> {
         let behavior = self.presence.behavior?;
-        let is_tested = self.presence.revision >= TESTS_ALTERNATE_PORT
+        let is_tested = self.presence.revision >= TAKES_ONE_ADDRESS
             && behavior != NatBehavior::default()
             && behavior.mapping != Some(Mapping::None);
 
+        // If the port responds, a node behind a NAT reports at least one of these fields.
         is_tested.then_some(behavior.mapping.is_some() || behavior.early_inbound.is_some())
     }
 

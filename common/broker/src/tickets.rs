@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::TicketOutcome;
-use meetpoint_proto::{NatBehavior, TicketId};
+use meetpoint_proto::{Mapping, NatBehavior, TicketId};
 
 use crate::Broker;
 use crate::api::{ConnId, Event, Output};
@@ -21,11 +21,13 @@ impl Broker {
     /// Handles a member's report of its NAT behavior.
     ///
     /// Port prediction requires knowing the behavior of both NATs. If this report supplies the
-    /// missing information for an active ticket and either NAT is symmetric, the nodes are
-    /// reintroduced.
+    /// missing information for an active ticket or corrects an assumption, and either NAT is
+    /// symmetric, the nodes are reintroduced.
     pub(crate) fn handle_nat_behavior(&mut self, now: Instant, conn: ConnId, behavior: NatBehavior) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        presence.behavior = Some(behavior);
+        let previous = presence.behavior.replace(behavior);
+        let is_correction = previous.is_some_and(|previous| previous.mapping.is_none())
+            && behavior.mapping.is_some_and(Mapping::is_symmetric);
 
         let cluster = presence.cluster.clone();
         if let Some(source) = self.conns.get(&conn).map(|conn| conn.source.ip()) {
@@ -35,8 +37,10 @@ impl Broker {
         let Some(presence) = self.presence(conn) else { return };
         let tickets: Vec<TicketId> = presence.requested.iter().chain(&presence.targeted).copied().collect();
         for ticket in tickets {
+            self.schedule_retry(now, ticket);
+
             let Some(record) = self.tickets.get(&ticket) else { continue };
-            if !record.is_nat_unknown || record.direct_after.is_some() {
+            if !(record.is_nat_unknown || is_correction) || record.direct_after.is_some() {
                 continue;
             }
 
@@ -49,7 +53,7 @@ impl Broker {
             let has_capacity = self.has_ticket_capacity(requester, target);
             let is_either_symmetric = self.clusters.get(&requester.cluster).is_some_and(|cluster| {
                 let effective = cluster.config.effective;
-                window(effective, requester).is_some() || window(effective, target).is_some()
+                [requester, target].iter().any(|node| window(effective, node, node.behavior).is_some())
             });
 
             if let Some(record) = self.tickets.get_mut(&ticket) {
@@ -202,6 +206,7 @@ impl Broker {
     /// Removes an active ticket, so that it no longer counts toward either node's limit.
     fn remove_active_ticket(&mut self, ticket: TicketId) -> Option<Ticket> {
         let record = self.tickets.remove(&ticket)?;
+        self.timers.set(Timer::Retry(ticket), None);
 
         if let Some(requester) = self.presence_mut(record.asker) {
             requester.requested.remove(&ticket);

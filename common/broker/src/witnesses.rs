@@ -30,7 +30,7 @@ const MAX_WITNESS_CANDIDATES: usize = 32;
 impl Broker {
     /// Has a dial-back sent. False if nobody can send one that would be a proof.
     pub(crate) fn send_dial_back(&mut self, conn: ConnId, run: DialBackRun) -> bool {
-        let DialBackRun { nonce, to } = run;
+        let DialBackRun { nonce, to, .. } = run;
         if self.has_alternate(conn, to.is_ipv4()) {
             self.outputs.push_back(Output::DialBack { conn, to, nonce });
             return true;
@@ -61,7 +61,7 @@ impl Broker {
             // The node and its witness would learn each other's address.
             return Vec::new();
         }
-        let DialBackRun { nonce, to } = run;
+        let DialBackRun { nonce, to, .. } = run;
         let witnesses = &cluster.witnesses;
         let (Some(oldest), Some(newest)) = (witnesses.first(), witnesses.last()) else { return Vec::new() };
         let [a, b, c, d, ..] = *nonce.as_bytes();
@@ -98,7 +98,7 @@ impl Broker {
 
 /// The orders to this server and its seeds. `None` if they have only the address that observes the node.
 fn by_seeds(cluster: &Cluster, conn: ConnId, run: DialBackRun) -> Option<Vec<Output>> {
-    let DialBackRun { nonce, to } = run;
+    let DialBackRun { nonce, to, .. } = run;
     let mut orders = Vec::new();
     let mut has_alternate = false;
     if cluster.seeds.own.iter().any(|ip| is_elsewhere(*ip, to)) {

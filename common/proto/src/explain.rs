@@ -228,9 +228,14 @@ pub fn prospect(a: &Party<'_>, b: &Party<'_>) -> Prospect {
     if parties.iter().any(|party| party.class.is_some_and(NetworkClass::is_public_and_reachable)) {
         return Prospect::Direct;
     }
-    let behaviors = parties.map(|party| party.behavior.unwrap_or_default());
-    let [Some(a), Some(b)] = behaviors.map(|behavior| behavior.mapping) else { return Prospect::Unknown };
-    match (is_stable(a), is_stable(b)) {
+
+    let [Some(a), Some(b)] = parties.map(|party| party.behavior.filter(is_measured)) else {
+        return Prospect::Unknown;
+    };
+    let behaviors = [a, b].map(NatBehavior::for_planning);
+    let is_stable = |behavior: NatBehavior| !behavior.mapping.is_some_and(Mapping::is_symmetric);
+
+    match (is_stable(behaviors[0]), is_stable(behaviors[1])) {
         (true, true) => Prospect::Direct,
         (false, false) if behaviors.iter().all(is_foreseeable) => {
             let is_used_up = |behavior: &NatBehavior| behavior.port_reuse == Some(false);
@@ -252,12 +257,9 @@ fn by_filter(stable: NatBehavior) -> Prospect {
     }
 }
 
-/// The node has one mapping for all destinations.
-const fn is_stable(mapping: Mapping) -> bool {
-    match mapping {
-        Mapping::None | Mapping::EndpointIndependent => true,
-        Mapping::AddressDependent | Mapping::AddressAndPortDependent => false,
-    }
+/// Returns whether NAT discovery has found enough to describe the network.
+const fn is_measured(behavior: &NatBehavior) -> bool {
+    behavior.mapping.is_some() || behavior.is_mapping_assumed() || behavior.udp_blocked
 }
 
 /// The ports of the NAT follow an order or are few.
@@ -295,8 +297,29 @@ pub fn nat(behavior: Option<NatBehavior>) -> &'static str {
             Some(Allocator::Random) => "a symmetric NAT with random ports",
             Some(Allocator::Preserving) | None => "a symmetric NAT",
         },
+        (None, Some(Filtering::AddressAndPortDependent)) => "a port-restricted NAT (assumed)",
+        (None, _) if behavior.is_some_and(|behavior| behavior.is_mapping_assumed()) => {
+            "a full-cone or address-restricted NAT (assumed)"
+        }
         (None, _) => "an unknown NAT",
     }
+}
+
+/// Describes a NAT's mapping and filtering in the terms of RFC 4787.
+#[must_use]
+pub fn mapping_and_filtering(behavior: NatBehavior) -> String {
+    let mapping = match behavior.mapping {
+        Some(mapping) => mapping.as_str(),
+        None if behavior.is_mapping_assumed() => "assumed endpoint-independent",
+        None => "unknown",
+    };
+    let filtering = match behavior.filtering {
+        Some(filtering) => filtering.as_str(),
+        None if behavior.early_inbound.is_some() => "independent of the port",
+        None => "unknown",
+    };
+
+    format!("mapping {mapping}, filtering {filtering}")
 }
 
 fn place(party: &Party<'_>) -> String {
@@ -310,6 +333,7 @@ fn place(party: &Party<'_>) -> String {
         Some(NetworkClass::PublicOpen) => "accepts unsolicited traffic from the internet".to_owned(),
         // Such a node may well be behind a NAT, which it shares with the server.
         Some(NetworkClass::Private) if has_no_nat => "reaches the server without a NAT".to_owned(),
+        _ if !party.behavior.as_ref().is_some_and(is_measured) => "has no NAT measurement".to_owned(),
         Some(NetworkClass::Private | NetworkClass::PublicUndefined) | None => {
             let verb = if has_no_nat && !is_udp_blocked { "has" } else { "is behind" };
             format!("{verb} {}", nat(party.behavior))
@@ -388,7 +412,12 @@ fn reason(evidence: &Evidence<'_>, failed: usize) -> Option<&'static str> {
         );
     }
 
+    let is_assumed = |party: &Party<'_>| party.behavior.is_some_and(|nat| nat.is_mapping_assumed());
     match prospect {
+        Prospect::Direct if failed > 0 && (is_assumed(a) || is_assumed(b)) => Some(
+            "the likely cause is a firewall, packet loss, or a NAT that uses a different port for each \
+             destination address, which a server with one address cannot detect",
+        ),
         Prospect::Direct if failed > 0 => {
             Some("their NATs allow a direct path, so the likely cause is a firewall or packet loss")
         }
@@ -594,7 +623,7 @@ mod tests {
                 away,
                 &[],
                 None,
-                "bob (offline) is behind an unknown NAT; they have not tried to connect recently",
+                "bob (offline) has no NAT measurement; they have not tried to connect recently",
             ),
             (
                 CONE,
@@ -618,6 +647,21 @@ mod tests {
         let expected = "bob reaches the server without a NAT; they connected through the relay and are \
                         looking for a direct path";
         assert!(text.ends_with(expected), "{text}");
+    }
+
+    #[test]
+    fn assumptions_are_used_and_labeled() {
+        let cone = NatBehavior { early_inbound: Some(false), ..NatBehavior::default() };
+        let home = NatBehavior { filtering: Some(Filtering::AddressAndPortDependent), ..cone };
+
+        for (behavior, name, expected) in [
+            (home, "a port-restricted NAT (assumed)", Prospect::Guess),
+            (cone, "a full-cone or address-restricted NAT (assumed)", Prospect::Direct),
+            (NatBehavior::default(), "an unknown NAT", Prospect::Unknown),
+        ] {
+            assert_eq!(nat(Some(behavior)), name);
+            assert_eq!(prospect(&party("a", Some(behavior)), &party("b", SYMMETRIC)), expected);
+        }
     }
 
     #[test]

@@ -175,6 +175,14 @@ words!(
         AddressAndPortDependent = "address-and-port-dependent",
     } allowed "none|endpoint-independent|address-dependent|address-and-port-dependent"
 );
+impl Mapping {
+    /// Returns whether the external port depends on the destination.
+    #[must_use]
+    pub const fn is_symmetric(self) -> bool {
+        matches!(self, Self::AddressDependent | Self::AddressAndPortDependent)
+    }
+}
+
 words!(
     /// Which inbound packets a NAT accepts on a mapped port (RFC 4787, section 5).
     Filtering {
@@ -252,9 +260,12 @@ impl fmt::Display for NatDepth {
 /// connection attempts and for diagnostics, but never as proof of reachability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NatBehavior {
-    /// The mapping behavior, or `None` if it is unknown because the server has only one address.
+    /// The mapping behavior, or `None` if it is unknown or only
+    /// [assumed](Self::is_mapping_assumed).
     pub mapping: Option<Mapping>,
-    /// The filtering behavior, or `None` if it is unknown because the server has only one address.
+    /// The filtering behavior, or `None` if it is unknown.
+    ///
+    /// A server with one address can only detect address-and-port-dependent filtering.
     pub filtering: Option<Filtering>,
     /// How the NAT allocates external ports.
     ///
@@ -302,6 +313,48 @@ pub struct NatBehavior {
     /// other properties are unknown.
     #[serde(default, skip_serializing_if = "is_false")]
     pub udp_blocked: bool,
+}
+
+impl NatBehavior {
+    /// Returns whether the mapping is assumed to be endpoint-independent, without proof.
+    ///
+    /// A server with one address can show that the mapping does not depend on the destination port.
+    /// Whether it depends on the destination address remains open until a peer, a seed or another
+    /// server has observed the node.
+    #[must_use]
+    pub const fn is_mapping_assumed(&self) -> bool {
+        self.mapping.is_none() && (self.filtering.is_some() || self.early_inbound.is_some())
+    }
+
+    /// Returns the behavior that hole punching relies on, with assumptions in place of missing
+    /// measurements. The result must not be reported as a measurement.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_planning(mut self) -> Self {
+        if self.udp_blocked {
+            return self;
+        }
+
+        // `early_inbound` is only known after a filtering test. If that test found no dependence on
+        // the port, the filter is address-dependent at worst.
+        if self.early_inbound.is_some() {
+            self.filtering.get_or_insert(Filtering::AddressDependent);
+        }
+
+        if self.early_inbound == Some(true) && self == self.with_moved_port() {
+            self.mapping = Some(Mapping::AddressAndPortDependent);
+        }
+        self.mapping.get_or_insert(Mapping::EndpointIndependent);
+        self
+    }
+
+    /// Returns the behavior of this NAT after an [early packet](Self::early_inbound) has moved its
+    /// mapping to an unknown port. Hole punching then treats it like a symmetric NAT.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_moved_port(self) -> Self {
+        Self { allocator: Some(Allocator::Random), ..self }
+    }
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]

@@ -76,7 +76,12 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// Since revision 5 a node measures the relays, and the server names the best ones for each pair.
 ///
 /// Since revision 6 a server admits pages, and a node supports [`ServerMessage::MemberRelay`].
-pub const REVISION: u16 = 6;
+///
+/// Since revision 7 a node assumes that an unproven mapping is endpoint-independent, and a server
+/// supports [`ClientMessage::DialBackInconclusive`].
+pub const REVISION: u16 = 7;
+/// The first revision that supports NAT traversal and classification with one server address.
+pub const TAKES_ONE_ADDRESS: u16 = 7;
 /// The first revision that supports pages and the member relay.
 pub const TAKES_PAGES: u16 = 6;
 /// The first revision with a choice of relays for each pair.
@@ -166,6 +171,12 @@ pub enum ClientMessage {
     },
     /// A dial-back arrived.
     DialBackSeen {
+        /// The dial-back's nonce.
+        nonce: DialBackNonce,
+    },
+    /// A dial-back arrived, but it proves nothing, because the node has already sent packets to the
+    /// sender's IP address.
+    DialBackInconclusive {
         /// The dial-back's nonce.
         nonce: DialBackNonce,
     },

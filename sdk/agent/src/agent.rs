@@ -48,8 +48,9 @@ use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
     ClientMessage, EarlyJoin, MAX_TEXT_LEN, MemberReport, PeerInfo, ServerMessage, StunAccess,
+    TAKES_ONE_ADDRESS,
 };
-use meetpoint_proto::{Capability, NodeId, NodeName, Timers, addr};
+use meetpoint_proto::{Capability, ClusterNetwork, NodeId, NodeName, Timers, addr};
 use meetpoint_stun::is_channel_data;
 use web_time::{Duration, Instant};
 
@@ -213,6 +214,14 @@ impl Agent {
             power: PowerState::default(),
             timers: Timers::new(),
         }
+    }
+
+    /// Sets the local port that the user has chosen. Peers also try it at the node's observed IP
+    /// address, in case the router forwards it.
+    #[must_use]
+    pub fn with_fixed_port(mut self, port: Option<u16>) -> Self {
+        self.nat.fixed_port = port;
+        self
     }
 
     /// The peer's name in its certificate, if this node was introduced to the peer and may still have a path to it.
@@ -420,6 +429,7 @@ impl Agent {
 
     /// Updates the timers.
     fn settle(&mut self, now: Instant) {
+        self.nat.review_assumption(&mut self.env, &self.network, now);
         self.drain_nat(now);
         self.survey_relays(now);
         if self.control.has_ended() {
@@ -450,7 +460,12 @@ impl Agent {
                     self.choose_relay();
                     self.replace_relays(now);
                 }
-                nat::NatEvent::Answered => self.on_udp_response(now),
+                nat::NatEvent::Answered => {
+                    self.on_udp_response(now);
+                    if self.nat.fixed_port.is_some() {
+                        self.send_candidates();
+                    }
+                }
                 nat::NatEvent::Unblocked => self.feed_paths(now, || path::Input::NewNetwork),
                 nat::NatEvent::Rebound => self.on_nat_rebinding(now),
                 nat::NatEvent::Mapping(mapping) => self.on_mapping_discovered(now, mapping),
@@ -489,7 +504,8 @@ impl Agent {
             ServerMessage::Witness { to, nonce }
                 if addr::is_public(to.ip()) && self.network.may_probe(to) =>
             {
-                self.nat.witness(&mut self.env, now, to, nonce);
+                self.survey
+                    .with_socket(&mut self.env, to.is_ipv6(), |env| self.nat.witness(env, now, to, nonce));
             }
             ServerMessage::Peers { peers } => {
                 for peer in peers {
@@ -585,8 +601,10 @@ impl Agent {
         let (env, network) = (&mut self.env, &self.network);
         match (socket, datagram.class()) {
             (Socket::Survey | Socket::Stream(_), _) => {
-                self.survey.answered(now, env, datagram.id(), source);
                 self.stale_socket.on_response(now, datagram.id(), source);
+                if let Some(observations) = self.survey.answered(now, env, source, &datagram) {
+                    self.nat.compare(now, observations);
+                }
             }
             (Socket::Probe, _) => self.nat.probe_heard(env, network, now, source, &datagram),
             (Socket::Extra(number), Class::Request) if self.budget.sockets.is_open(number) => {
@@ -597,7 +615,13 @@ impl Agent {
             }
             (Socket::Main, Class::Request) => self.handle_check(now, pair(Base::Main), &datagram),
             (Socket::Main, _) if datagram.is_signal() => self.handle_signal(now, pair(Base::Main), &datagram),
-            (Socket::Main, Class::Indication) => self.nat.dialled_back(env, now, source.ip(), &datagram),
+            (Socket::Main, Class::Indication) => {
+                // Only a PUBLIC cluster rejects a node for a missing proof.
+                let reports_inconclusive = self.membership.as_ref().is_some_and(|server| {
+                    server.kind == ClusterNetwork::Public && server.revision >= TAKES_ONE_ADDRESS
+                });
+                self.nat.dialled_back(env, now, source.ip(), &datagram, reports_inconclusive);
+            }
             (Socket::Main, Class::Success | Class::Error) => {
                 if !self.nat.heard(env, network, now, source, &datagram) {
                     self.handle_check_response(now, pair(Base::Main), &datagram);

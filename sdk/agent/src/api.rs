@@ -37,7 +37,8 @@ pub enum Socket {
     Main,
     /// A short-lived socket on a fresh port, for RFC 5780's filtering and mapping tests.
     Probe,
-    /// A second such socket, which measures the round trips to the relays. The probe socket has to be silent for minutes.
+    /// A second such socket, which measures the round trips to the relays and sends dial-backs.
+    /// The probe socket has to be silent for minutes.
     Survey,
     /// One of many sockets that are open while a symmetric NAT's ports are guessed. The one that reaches the peer stays.
     Extra(u16),

@@ -5,6 +5,7 @@
 //! * [`dial_back`] verifies that the node can receive unsolicited traffic.
 //! * [`discovery`] runs the RFC 5780 tests from separate sockets, and [`allocator`] uses the
 //!   responses to infer how the NAT allocates ports.
+//! * [`observations`] checks the assumptions that discovery makes if the server has one address.
 //! * [`lifetime`] measures how long the NAT keeps an idle mapping. [`crate::keepalive`] derives the
 //!   keepalive interval from the result.
 //! * [`crate::route`] estimates the number of NATs.
@@ -17,6 +18,7 @@ mod dial_back;
 pub(crate) mod discovery;
 mod failover;
 mod lifetime;
+mod observations;
 mod observer;
 
 use std::collections::VecDeque;
@@ -38,6 +40,7 @@ use discovery::Discovery;
 pub(crate) use failover::Endpoint;
 use failover::Failover;
 use lifetime::{Lifetime, can_forget};
+use observations::Observations;
 use observer::{Disposition, Observer};
 
 /// Delay before a discovery is repeated that lost packets or got no answer. It doubles each time, up to [`MAX_DISCOVERIES`] runs in
@@ -97,6 +100,9 @@ pub(crate) struct Nat {
     discover_at: Option<Instant>,
     lifetime: Option<Lifetime>,
     behavior: Option<NatBehavior>,
+    observations: Observations,
+    /// The local port that the user has chosen, and may have forwarded on the router.
+    pub(crate) fixed_port: Option<u16>,
     /// Ports that the router has mapped to the main socket.
     mapped: Vec<SocketAddr>,
     wants_mapping: bool,
@@ -179,9 +185,17 @@ impl Nat {
         self.formerly_observed.iter().map(|(ipv6, addr)| (*ipv6, *addr)).chain(present).collect()
     }
 
-    /// The ports that the router leads to the main socket.
-    pub(crate) fn mapped(&self) -> &[SocketAddr] {
-        &self.mapped
+    /// Returns the addresses that the router may forward to the main socket: those that it has
+    /// mapped on request, and the fixed port at the IP address that the server has observed.
+    pub(crate) fn forwarded(&self) -> impl Iterator<Item = SocketAddr> {
+        let observed = self.mapping(false).or_else(|| self.formerly_observed.get(&false).copied());
+        let manual = observed.zip(self.fixed_port).and_then(|(observed, port)| {
+            let forwarded = SocketAddr::new(observed.ip(), port);
+            let is_new = forwarded != observed && !self.mapped.contains(&forwarded);
+            (is_new && addr::is_public(observed.ip())).then_some(forwarded)
+        });
+
+        self.mapped.iter().copied().chain(manual)
     }
 
     /// Starts, with these servers, an observation for each family and the discovery, unless they are running.
@@ -204,7 +218,8 @@ impl Nat {
             self.stop_lifetime(env);
             self.discoveries += 1;
             self.discover_at = None;
-            self.discovery = Some(Discovery::new(env, now, server, hint));
+            let discovery = self.discovery.insert(Discovery::new(env, now, server, hint));
+            discovery.observed = self.observations.verdict;
             self.advance(now);
         }
     }
@@ -261,6 +276,7 @@ impl Nat {
     pub(crate) fn forget(&mut self, env: &mut Env) {
         self.discoveries = 0;
         self.behavior = None;
+        self.observations = Observations::default();
         env.keepalive.reset();
         env.double_nat = None;
         env.route.forget();
@@ -352,15 +368,17 @@ impl Nat {
         now: Instant,
         from: IpAddr,
         datagram: &Datagram<'_>,
+        reports_inconclusive: bool,
     ) {
         let mut endpoints = self.servers.iter().flat_map(|servers| &servers.list);
         let is_alternate = endpoints.any(|endpoint| endpoint.server.alternate == Some(from));
-        if !self.observers.is_empty() && (is_alternate || !env.may_have_sent(now, from)) {
-            self.dial_backs.handle(env, now, datagram);
+        let is_proof = is_alternate || !env.may_have_sent(now, from);
+        if !self.observers.is_empty() && (is_proof || reports_inconclusive) {
+            self.dial_backs.handle(env, now, datagram, is_proof);
         }
     }
 
-    /// Sends another node a dial-back, as the server asks.
+    /// Sends another node a dial-back from the survey socket, which must be open.
     pub(crate) fn witness(&mut self, env: &mut Env, now: Instant, to: SocketAddr, nonce: DialBackNonce) {
         self.dial_backs.send(env, now, to, nonce);
     }

@@ -72,7 +72,7 @@ use crate::api::{AllocationId, BackoffConfig, Base, CandidatePair, DataLoss, Pat
 use crate::backoff::Backoff;
 use crate::data_channel::{DataChannelCommand, DataChannelEvent, DataChannelId};
 use crate::small::{SmallMap, SmallTimers};
-use crate::stun::Datagram;
+use crate::stun::{Datagram, Observation};
 use black_hole::Detector;
 pub(crate) use context::{Allocation, Allocations, Budget, Context};
 use data_channel::Channels;
@@ -227,6 +227,8 @@ pub(crate) enum Output {
     /// This node's NAT mapping may have changed. Query the STUN server, unless it has already
     /// confirmed the mapping after `since`.
     Observe { since: Option<Instant> },
+    /// The peer or its relay has seen the main socket at this address.
+    Observed(Observation),
     /// The path may need an allocation.
     Allocate,
     /// The value of [`PathAgent::needs_stream`] has changed.

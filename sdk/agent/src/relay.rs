@@ -357,11 +357,7 @@ impl Relays {
 
     /// Handles the result of NAT discovery. A node behind a symmetric NAT allocates in advance.
     pub(crate) fn on_mapping_discovered(&mut self, now: Instant, cx: &mut Context<'_>, mapping: Mapping) {
-        let is_symmetric = match mapping {
-            Mapping::AddressDependent | Mapping::AddressAndPortDependent => true,
-            Mapping::None | Mapping::EndpointIndependent => false,
-        };
-
+        let is_symmetric = mapping.is_symmetric();
         let was_symmetric = std::mem::replace(&mut self.is_symmetric, is_symmetric);
         if is_symmetric && !was_symmetric {
             self.ensure_allocation(now, cx);

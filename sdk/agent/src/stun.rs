@@ -7,7 +7,7 @@
 //!
 //! Encoding cannot fail, because every attribute used here has a fixed or bounded length.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use meetpoint_proto::TicketKey;
@@ -107,6 +107,13 @@ pub(crate) enum Method {
     Turn,
     /// Bytes of a peer, through the relay.
     Data,
+}
+
+/// The address at which another machine has seen one of this node's sockets.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Observation {
+    pub(crate) observer: IpAddr,
+    pub(crate) mapped: SocketAddr,
 }
 
 /// A whole message.

@@ -163,7 +163,7 @@ mod tests {
             told("bob").contains("bob is behind a symmetric NAT")
                 && told("bob").contains("has to guess the port")
         );
-        let stranger = "carol (offline) is behind an unknown NAT; they have not tried to connect recently";
+        let stranger = "carol (offline) has no NAT measurement; they have not tried to connect recently";
         assert!(told("carol").ends_with(stranger), "{}", told("carol"));
     }
 }

@@ -3,7 +3,7 @@
 import { changesOf } from '../actions/nodes.js';
 import { get, seg } from '../api.js';
 import { action } from '../dialog.js';
-import { ago, capitalized, card, facts, h, isolated, kind, ms, path, reachability, set, span } from '../dom.js';
+import { ago, capitalized, card, facts, h, isolated, kind, ms, natMapping, path, reachability, set, span } from '../dom.js';
 import { asking, head, nodeLink, pairLink, presence, refusal, withActions, yes, tagsText } from '../parts.js';
 import { table } from '../table.js';
 import { log } from './events.js';
@@ -65,7 +65,7 @@ export function node(store, [id]) {
       ['Reachability', [reachability(known), known.public_address && [' at ', h('code', {}, known.public_address)]]],
       ['Class', kind(known.class)], ['Evidence', capitalized(known.evidence) ?? 'None yet'], ['Declared type', known.declared ?? 'None'],
       ['Observed address', known.observed ? h('code', {}, known.observed) : 'None'],
-      ['NAT mapping', capitalized(here?.mapping) ?? 'Unknown'], ['NAT filtering', capitalized(here?.filtering) ?? 'Unknown'],
+      ['NAT mapping', capitalized(natMapping(here)) ?? 'Unknown'], ['NAT filtering', capitalized(here?.filtering) ?? 'Unknown'],
       ['NAT mapping lifetime', here?.nat_lifetime_s ? `At least ${span(here.nat_lifetime_s)}` : 'Unknown'],
       ['Double NAT', yes(here?.double_nat)], ['NAT layers', depth(here?.nat_depth)],
       ['UDP blocked', here ? yes(here.udp_blocked) : 'Unknown'],

@@ -4,7 +4,7 @@ import { inviteButton } from '../actions/invite.js';
 import { approve, changesOf, deny, lift } from '../actions/nodes.js';
 import { all, get, seg } from '../api.js';
 import { action, choose } from '../dialog.js';
-import { ago, card, h, isolated, ms, plural, reachability, set, short } from '../dom.js';
+import { ago, card, h, isolated, ms, natMapping, plural, reachability, set, short } from '../dom.js';
 import { actionColumn, asking, filter, head, moment, nodeLink, presence, refusal, saving, some, withActions } from '../parts.js';
 import { table } from '../table.js';
 
@@ -80,7 +80,7 @@ export function nodes(store) {
     { title: 'OS', cut: true, cell: (node) => node.system ?? '–', value: (node) => node.system },
     { title: 'Version', cut: true, cell: (node) => node.version, value: (node) => node.version },
     { title: 'Reachability', cell: reachability, value: (node) => node.reachability },
-    { title: 'NAT mapping', minor: true, cell: (node) => node.presence?.mapping ?? '–', value: (node) => node.presence?.mapping },
+    { title: 'NAT mapping', minor: true, cell: (node) => natMapping(node.presence) ?? '–', value: (node) => natMapping(node.presence) },
     { title: 'Address', minor: true, cell: (node) => h('code', {}, address(node) ?? '–'), value: address },
     { title: 'RTT', right: true, cell: (node) => ms(node.presence?.rtt_ms), unit: 'ms', value: (node) => node.presence?.rtt_ms },
     { title: 'Offers', minor: true, cut: true, cell: offerNames, value: (node) => offers(node).map((offer) => offer.name).join(' ') },

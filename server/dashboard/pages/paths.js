@@ -1,7 +1,7 @@
 // The list of paths, and the page of one pair of nodes.
 
 import { get, seg } from '../api.js';
-import { ago, capitalized, card, facts, h, isolated, kind, ms, path, set, span, state } from '../dom.js';
+import { ago, capitalized, card, facts, h, isolated, kind, ms, natMapping, path, set, span, state } from '../dom.js';
 import { asking, both, filter, head, moment, pairLink, saving, some, yes } from '../parts.js';
 import { pair } from '../store.js';
 import { table } from '../table.js';
@@ -52,7 +52,7 @@ export function between(store, [a, b]) {
     const detail = await get(`${store.base()}/paths/${seg(a)}/${seg(b)}`, signal);
     text.textContent = `${detail.text}.`;
     set(sides, detail.nodes.map((side) => card(side.name, h('a', { class: 'push', href: `#/nodes/${side.id}` }, 'View node'), h('div', { class: 'body' }, facts([
-      ['Class', kind(side.class)], ['Online', yes(side.present)], ['NAT mapping', capitalized(side.mapping) ?? 'Unknown'], ['NAT filtering', capitalized(side.filtering) ?? 'Unknown'],
+      ['Class', kind(side.class)], ['Online', yes(side.present)], ['NAT mapping', capitalized(natMapping(side)) ?? 'Unknown'], ['NAT filtering', capitalized(side.filtering) ?? 'Unknown'],
     ])))));
     const names = (side) => store.name(side.id);
     set(tries, detail.introductions.length ? h('ol', { class: 'log' }, detail.introductions.map((one) => h('li', {}, h('span', { class: 'soft' }, `${span(one.ago_ms / 1000)} ago`),

@@ -96,6 +96,9 @@ impl World {
         if let ServerMessage::Candidates { candidates, .. } = &message {
             self.nodes[node].may_send.extend(candidates.iter().map(|candidate| candidate.addr));
         }
+        if let ServerMessage::Witness { to, .. } = &message {
+            self.nodes[node].may_send.insert(*to);
+        }
         if let ServerMessage::Introduction(introduction) = &message {
             let candidates = introduction.candidates.iter().map(|candidate| candidate.addr);
             self.nodes[node].may_send.extend(candidates);

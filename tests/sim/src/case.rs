@@ -92,6 +92,8 @@ pub struct Case {
     pub twin_lans: bool,
     /// On the private LAN: both nodes are on a second network too, and may settle on different ones.
     pub two_homed: bool,
+    /// Whether the server has a second public address.
+    pub has_second_address: bool,
 }
 
 /// The result of a case.
@@ -141,6 +143,7 @@ impl Case {
             },
             twin_lans: rng.chance(200),
             two_homed: rng.chance(500),
+            has_second_address: rng.chance(250),
         }
     }
 
@@ -181,6 +184,9 @@ impl Case {
             Setting::Loopback => ServerLocation::Inside([127, 0, 0, 1].into()),
         };
         let mut world = World::new(self.seed, place, self.conditions);
+        if self.has_second_address {
+            world.add_second_address();
+        }
         let key = |node: usize| NODE_KEYS[node].clone();
         let address = |node: u8, site: u8, middlebox: MiddleboxKind| match middlebox.mapping {
             Mapping::None => IpAddr::from([20, 0, 10 + site, 7 + node]),
@@ -291,7 +297,8 @@ impl Case {
     fn judge(&self, world: &World, attempts: u32, faults: &mut Vec<String>) {
         for (index, node) in world.nodes.iter().enumerate() {
             let expect = self.middlebox(index);
-            let class = expect.map_or(self.inner_class(), oracle::class);
+            let class =
+                expect.map_or(self.inner_class(), |kind| oracle::class(kind, self.has_second_address));
             let is_reachable = class.0 == NetworkClass::PublicReachable;
             // A loss may hide a dial-back, but nothing may invent one.
             let missed = self.is_lossy() && is_reachable;
@@ -306,10 +313,15 @@ impl Case {
             if node.classes.iter().any(is_false) {
                 faults.push(format!("node {index} was falsely called reachable"));
             }
-            let behavior = expect.map(|middlebox| (Some(middlebox.mapping), Some(middlebox.filtering)));
-            let found = node.behavior.map(|behavior| (behavior.mapping, behavior.filtering));
-            if found != behavior && !(self.is_lossy() && expect.is_some()) {
-                faults.push(format!("node {index}: {found:?}, expected {behavior:?}"));
+            let is_measured = match expect {
+                Some(_) if self.is_lossy() => true,
+                Some(kind) => node
+                    .behavior
+                    .is_some_and(|found| oracle::is_measured(kind, found, self.has_second_address)),
+                None => node.behavior.is_none(),
+            };
+            if !is_measured {
+                faults.push(format!("node {index}: {:?}, expected {expect:?}", node.behavior));
             }
             let tickets = u64::from(attempts) * if self.mutual { 2 } else { 1 };
             // Refreshes, about three a minute, do not count against the limit.
@@ -343,7 +355,15 @@ impl Case {
 
     fn verdict(&self) -> Verdict {
         match self.setting {
-            Setting::TwoSites(left, right) => oracle::verdict(left, right),
+            Setting::TwoSites(left, right) => {
+                // A node that takes its NAT for an ordinary one guesses ports, which can succeed.
+                let may_assume = !self.has_second_address
+                    && [left, right].iter().any(|kind| kind.mapping == Mapping::AddressDependent);
+                match oracle::verdict(left, right) {
+                    Verdict::Relay if may_assume => Verdict::Unclear,
+                    verdict => verdict,
+                }
+            }
             Setting::OneSite(_) | Setting::PrivateLan | Setting::Loopback => Verdict::Direct,
         }
     }

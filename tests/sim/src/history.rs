@@ -153,6 +153,8 @@ impl History {
         let conditions =
             Conditions { one_way, jitter: Duration::ZERO, loss_permille: 0, json: rng.chance(50) };
         let mut world = World::new(seed, ServerLocation::Both(SERVER_ON_LAN), conditions);
+        // The model predicts the result of each dial-back, so it must not depend on a witness.
+        world.add_second_address();
         let ports = [Ports::Preserved, Ports::Sequential(1), Ports::Random];
         let translations = [Mapping::EndpointIndependent, Mapping::AddressAndPortDependent];
         let middleboxes = [LAN_SITE, HOME_SITE, HOSTS_SITE].map(|site| {

@@ -4,7 +4,7 @@
 //! another port, so the peer has to learn that port from a packet that its filter lets in. Two symmetric sides meet
 //! only if the ports of one can be predicted, or are few enough to guess.
 
-use meetpoint_proto::{Evidence, Filtering, Mapping, NetworkClass};
+use meetpoint_proto::{Evidence, Filtering, Mapping, NatBehavior, NetworkClass};
 
 use super::middlebox::{MiddleboxKind, Ports};
 
@@ -70,11 +70,26 @@ fn is_fixed(middlebox: MiddleboxKind) -> bool {
     matches!(middlebox.mapping, Mapping::None | Mapping::EndpointIndependent)
 }
 
-/// The class that the server must find: proven reachable exactly if the filter admits any source.
-pub fn class(middlebox: MiddleboxKind) -> (NetworkClass, Evidence) {
+/// The class that the server must find: proven reachable exactly if the server can send a dial-back
+/// and the filter admits any source.
+pub fn class(middlebox: MiddleboxKind, has_second_address: bool) -> (NetworkClass, Evidence) {
     match (middlebox.filtering, middlebox.mapping) {
-        (Filtering::EndpointIndependent, _) => (NetworkClass::PublicReachable, Evidence::Proven),
+        (Filtering::EndpointIndependent, _) if has_second_address => {
+            (NetworkClass::PublicReachable, Evidence::Proven)
+        }
         (_, Mapping::None) => (NetworkClass::PublicUndefined, Evidence::Observed),
         (_, _) => (NetworkClass::Private, Evidence::Observed),
     }
+}
+
+/// Returns whether a node has measured all that the server's addresses allow, and nothing wrong.
+pub fn is_measured(middlebox: MiddleboxKind, found: NatBehavior, has_second_address: bool) -> bool {
+    if has_second_address {
+        return found.mapping == Some(middlebox.mapping) && found.filtering == Some(middlebox.filtering);
+    }
+
+    let may_assume = matches!(middlebox.mapping, Mapping::EndpointIndependent | Mapping::AddressDependent);
+    let has_mapping = found.mapping == Some(middlebox.mapping) || (may_assume && found.is_mapping_assumed());
+    let filters_by_port = middlebox.filtering == Filtering::AddressAndPortDependent;
+    has_mapping && found.filtering == filters_by_port.then_some(middlebox.filtering)
 }

@@ -358,7 +358,7 @@ pub(super) fn cluster(place: ServerLocation) -> ClusterConfig {
     let ip = if matches!(place, ServerLocation::Both(_)) { SERVER[0] } else { Ipv4Addr::UNSPECIFIED };
     let server = StunServer {
         primary: SocketAddr::new(IpAddr::V4(ip), STUN_PORTS[0]),
-        alternate: Some(IpAddr::V4(SERVER[1])),
+        alternate: None,
         alternate_port: Some(STUN_PORTS[1]),
     };
     ClusterConfig {

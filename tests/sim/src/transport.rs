@@ -11,7 +11,7 @@ use super::middlebox::Middlebox;
 use super::relays::is_relayed;
 use super::world::{Arrival, ServerLocation, World};
 
-/// The server's two public addresses.
+/// The server's public address, and the one from [`World::add_second_address`].
 pub(super) const SERVER: [Ipv4Addr; 2] = [Ipv4Addr::new(20, 0, 0, 1), Ipv4Addr::new(20, 0, 0, 2)];
 /// The server's IPv6 address. No middlebox affects IPv6.
 pub(super) const SERVER_V6: Ipv6Addr = Ipv6Addr::new(0x2a00, 0, 0, 0, 0, 0, 0, 1);
@@ -129,7 +129,12 @@ impl World {
         };
         let is_seed = self.seed_at(to).is_some() && to.port() == STUN_PORTS[0];
         let is_fine = match socket {
-            Socket::Survey => (is_seed || primaries.contains(&to)) && node.survey.is_some() && !is_inside,
+            _ if to.ip() == SERVER[1] && self.cluster.stun[0].alternate.is_none() => false,
+            Socket::Survey => {
+                (is_seed || primaries.contains(&to) || node.may_send.contains(&to))
+                    && node.survey.is_some()
+                    && !is_inside
+            }
             Socket::Probe => (is_server || is_own) && node.probe.is_some() && !is_inside,
             Socket::Stream(_) | Socket::Carrier(_) | Socket::DataChannel(_) => !is_inside,
             Socket::Main if is_relayed(to) => node.may_send.contains(&to) && !is_inside,

@@ -22,7 +22,7 @@ pub use super::node::{Node, Traffic};
 use super::relays::Relaying;
 use super::seeds::Seed;
 use super::shells::{CERTIFICATE_LIFE_S, MAX_TOKENS, cluster, join_token, stun_machine};
-use super::transport::SERVER_ONE_WAY;
+use super::transport::{SERVER, SERVER_ONE_WAY};
 use meetpoint_test_support::rng::SeededRng;
 
 pub(super) const CONTROL_PORT: u16 = 8080;
@@ -36,7 +36,7 @@ const MAX_STEPS: u64 = 200_000;
 /// The network on which the server is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServerLocation {
-    /// On two public addresses; the cluster is effectively PUBLIC.
+    /// On a public address; the cluster is effectively PUBLIC.
     Internet,
     /// On this address of site 0; the cluster is effectively PRIVATE.
     Inside(IpAddr),
@@ -175,6 +175,13 @@ impl World {
     /// A world whose server also relays, over UDP and TCP.
     pub fn with_relay(seed: u64, server_location: ServerLocation, conditions: Conditions) -> Self {
         Self::build(seed, server_location, conditions, true)
+    }
+
+    /// Gives the server a second public address, which most real servers lack. Only then can it
+    /// send dial-backs and run all RFC 5780 tests. Call this before adding nodes.
+    pub fn add_second_address(&mut self) {
+        self.cluster.stun[0].alternate = Some(SERVER[1].into());
+        self.offer_relay_anew();
     }
 
     fn build(seed: u64, server_location: ServerLocation, conditions: Conditions, relays: bool) -> Self {

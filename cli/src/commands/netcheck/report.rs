@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use meetpoint::PortMapping;
-use meetpoint_proto::explain::{Party, Prospect, nat, prospect};
+use meetpoint_proto::explain::{Party, Prospect, mapping_and_filtering, nat, prospect};
 use meetpoint_proto::rules::{self, Admission, NodeFacts, StunOutcome};
 use meetpoint_proto::{
     ClusterNetwork, Code, EffectiveNetwork, Filtering, Mapping, NatBehavior, NetworkClass, addr,
@@ -114,7 +114,8 @@ impl Findings {
         match (self.mapped, filtering) {
             (None, _) => (self.udp_blocked() == Some(true)).then_some(StunOutcome::NoAnswer),
             (Some(_), Some(Filtering::EndpointIndependent)) => Some(StunOutcome::Proven),
-            (Some(_), _) => Some(StunOutcome::Answered),
+            (Some(_), None) => Some(StunOutcome::Untested),
+            (Some(_), Some(_)) => Some(StunOutcome::Answered),
         }
     }
 
@@ -123,7 +124,7 @@ impl Findings {
         let class = match self.stun() {
             Some(StunOutcome::NoAnswer) => Some(NetworkClass::Unreachable),
             Some(StunOutcome::Proven | StunOutcome::Unsolicited) => Some(NetworkClass::PublicReachable),
-            Some(StunOutcome::Answered) | None => None,
+            Some(StunOutcome::Answered | StunOutcome::Untested) | None => None,
         };
         let party =
             |class, behavior| Party { name: "", present: true, class, behavior, polls: false, page: false };
@@ -195,6 +196,7 @@ impl Findings {
             "nat": {
                 "kind": self.known().map(|_| nat(self.known())),
                 "mapping": behavior.mapping.map(Mapping::as_str),
+                "mapping_assumed": behavior.is_mapping_assumed(),
                 "filtering": behavior.filtering.map(Filtering::as_str),
                 "double_nat": behavior.double_nat,
                 "depth": behavior.depth,
@@ -227,12 +229,7 @@ impl Findings {
                 None if self.udp_blocked() == Some(true) => nat(self.known()).to_owned(),
                 None if self.any_answer() => "unknown (no response over UDP)".to_owned(),
                 None => "unknown (no server responded)".to_owned(),
-                Some(NatBehavior { mapping, filtering, .. }) => format!(
-                    "{} (mapping {}, filtering {})",
-                    nat(self.behavior),
-                    mapping.map_or("unknown", Mapping::as_str),
-                    filtering.map_or("unknown", Filtering::as_str)
-                ),
+                Some(behavior) => format!("{} ({})", nat(self.behavior), mapping_and_filtering(behavior)),
             },
         );
         if let Some(behavior) = self.behavior.filter(|behavior| behavior.mapping != Some(Mapping::None)) {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use meetpoint::{Classification, Event, PathInfo, Refusal};
+use meetpoint_proto::explain::mapping_and_filtering;
 use serde_json::{Value, json};
 
 use crate::log::target;
@@ -44,6 +45,7 @@ impl EventPrinter {
             Event::Behavior(found) => {
                 let fields = json!({
                     "mapping": found.mapping,
+                    "mapping_assumed": found.is_mapping_assumed(),
                     "filtering": found.filtering,
                     "lifetime_s": found.lifetime_s,
                     "double_nat": found.double_nat,
@@ -51,8 +53,6 @@ impl EventPrinter {
                     "udp_blocked": found.udp_blocked,
                 });
                 self.print("behavior", fields, || {
-                    let mapping = found.mapping.map_or("unknown", |mapping| mapping.as_str());
-                    let filtering = found.filtering.map_or("unknown", |filtering| filtering.as_str());
                     let more = [
                         found.lifetime_s.map(|s| format!(", idle mapping lifetime {s} s")),
                         found
@@ -62,7 +62,7 @@ impl EventPrinter {
                         found.udp_blocked.then(|| ", UDP is blocked".to_owned()),
                     ];
                     let more: String = more.into_iter().flatten().collect();
-                    format!("NAT behavior: mapping {mapping}, filtering {filtering}{more}")
+                    format!("NAT behavior: {}{more}", mapping_and_filtering(*found))
                 });
             }
             Event::ClusterChanged { effective } => {

@@ -73,7 +73,7 @@ pub(crate) struct Presence {
     pub(crate) reached_by: Option<TicketId>,
     pub(crate) dial_back: Option<Box<DialBackRun>>,
     pub(crate) last_dial_back: Option<Instant>,
-    /// When the node's proof is repeated.
+    /// When the node's proof, or the test of its declaration, is repeated.
     pub(crate) review_at: Option<Instant>,
     /// A mapped address has had a dial-back before the interval was over.
     pub(crate) has_hurried: bool,
@@ -153,6 +153,8 @@ pub(crate) enum Observation {
 pub(crate) enum Proof {
     /// There was no dial-back.
     Untried,
+    /// No conclusive dial-back could be sent.
+    Untestable,
     /// No dial-back arrived.
     Missing,
     /// A dial-back arrived.
@@ -164,6 +166,8 @@ pub(crate) enum Proof {
 pub(crate) struct DialBackRun {
     pub(crate) nonce: DialBackNonce,
     pub(crate) to: SocketAddr,
+    /// Whether a missing proof shows that the node is unreachable.
+    pub(crate) is_conclusive: bool,
 }
 
 /// An allocation that the relay has granted a member.
@@ -370,6 +374,16 @@ impl Presence {
     /// Whether the node is proven to be reachable by anybody who knows its address.
     pub(crate) fn proven_reachable(&self) -> bool {
         self.class.is_some_and(|found| found.evidence == Evidence::Proven)
+    }
+
+    /// Returns whether the node counts as reachable because it has declared itself PUBLIC.
+    pub(crate) fn is_declared_public(&self) -> bool {
+        self.class.is_some_and(|found| found.evidence == Evidence::Declared)
+    }
+
+    /// Returns whether the node may be reachable at an address that could not be tested.
+    pub(crate) fn is_untestable(&self) -> bool {
+        self.reachable_at().any(|mapping| mapping.proof == Proof::Untestable)
     }
 
     pub(crate) fn reachability(&self) -> Option<Reachability> {

@@ -20,6 +20,8 @@ pub enum StunOutcome {
     NoAnswer,
     /// The node's mapping was observed, but no dial-back arrived.
     Answered,
+    /// The node's mapping was observed, but no conclusive dial-back could be sent.
+    Untested,
     /// A dial-back arrived.
     Proven,
     /// A dial-back arrived. In addition, the node and a peer report that the peer's check arrived from an
@@ -77,6 +79,13 @@ pub const DISCOVERY: &[DiscoveryRow] = &[
         name: "stun/answered",
         outcome: StunOutcome::Answered,
         must_prove: Some(false),
+        admit_relayed: None,
+        becomes: Becomes::Answered,
+    },
+    DiscoveryRow {
+        name: "stun/untested",
+        outcome: StunOutcome::Untested,
+        must_prove: None,
         admit_relayed: None,
         becomes: Becomes::Answered,
     },

@@ -169,6 +169,7 @@ fn discovery(page: &mut String) {
         let found = match row.outcome {
             StunOutcome::NoAnswer => "no response",
             StunOutcome::Answered => "response received, but no dial-back",
+            StunOutcome::Untested => "response received, and a required dial-back is not possible",
             StunOutcome::Proven => "dial-back received",
             StunOutcome::Unsolicited => "dial-back and unsolicited peer traffic received",
         };

@@ -376,7 +376,7 @@ impl Agent {
         }
         let Some(reach) = self.network.reach() else { return };
 
-        let mapped = if reach.private_only { Vec::new() } else { self.nat.mapped().to_vec() };
+        let mapped = if reach.private_only { Vec::new() } else { self.nat.forwarded().collect() };
         let candidates = [self.host_candidates(), self.relays.candidates(), mapped];
         if self.reported_candidates.as_ref() != Some(&candidates) {
             let [host, relay, mapped] = candidates.clone();

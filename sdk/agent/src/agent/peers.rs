@@ -18,7 +18,9 @@ use meetpoint_proto::wire::{
     Candidate, CandidateKind, CertificateText, ClientMessage, Introduction, MAX_RELAY_CANDIDATES,
     MEMBER_RELAY_IP, Refusal, RevocationText, TicketOutcome,
 };
-use meetpoint_proto::{Capability, Certificate, Code, NodeId, NodeName, Revocation, TicketId, addr};
+use meetpoint_proto::{
+    Capability, Certificate, Code, NatBehavior, NodeId, NodeName, Revocation, TicketId, addr,
+};
 use web_time::{Duration, Instant};
 
 use super::{Agent, Timer};
@@ -227,8 +229,8 @@ impl Agent {
                 recv: Key::of_ticket(&introduction.recv_key),
             },
             candidates: introduction.candidates,
-            own: introduction.own,
-            peer: introduction.peer,
+            own: introduction.own.map(NatBehavior::for_planning),
+            peer: introduction.peer.map(NatBehavior::for_planning),
             window: introduction.window,
             start_in: Duration::from_millis(introduction.start_in_ms.into()),
             expires_in: Duration::from_millis(introduction.expires_in_ms.into()),
@@ -425,6 +427,7 @@ impl Agent {
                 }
                 self.on_path_suspect(now, peer);
             }
+            PathOutput::Observed(observation) => self.nat.compare_with_server(now, observation),
             PathOutput::Allocate => self.ensure_relay(now),
             PathOutput::StreamDemand => self.replace_relays(now),
             PathOutput::RelayDemand => self.ensure_chosen_relays(now, peer),
@@ -444,7 +447,7 @@ impl Agent {
                 // The path only knows about packets sent for this ticket. An earlier packet to the
                 // same address could have created a NAT mapping, in which case the check was not
                 // really unsolicited.
-                if !self.env.may_have_sent(now, from) {
+                if addr::is_public(from) && !self.env.may_have_sent(now, from) {
                     self.env.send(ClientMessage::Unsolicited { ticket });
                 }
             }

@@ -314,7 +314,7 @@ impl Agent {
         if !is_public || !is_known {
             return None;
         }
-        let mapped = self.nat.mapped().iter().chain(&self.env.config.node_addr).copied();
+        let mapped = self.nat.forwarded().chain(self.env.config.node_addr);
         let mut candidates = vec![observed];
         candidates.extend(mapped.filter(|mapped| mapped.ip() == observed.ip() && *mapped != observed));
         if meeting.near {

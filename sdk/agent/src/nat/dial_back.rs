@@ -4,6 +4,9 @@
 //! echoes each nonce once over the control connection for the server to verify. If the server has
 //! no suitable second address, it asks a third party (the *witness*) to send the nonce instead. The
 //! witness is either another of the server's endpoints (a *seed*) or a publicly reachable node.
+//!
+//! A witness does not send from its main socket. That would open its own firewall to the tested
+//! node, so a later connection from that node would no longer count as unsolicited.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -13,6 +16,7 @@ use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::ClientMessage;
 use web_time::{Duration, Instant};
 
+use crate::api::Socket;
 use crate::env::Env;
 use crate::stun::{self, Datagram};
 
@@ -30,7 +34,8 @@ const RATE_WINDOW: Duration = Duration::from_secs(10);
 pub(super) struct DialBacks {
     rate: FixedWindow,
     witnessed: FixedWindow,
-    seen: VecDeque<DialBackNonce>,
+    /// The reported nonces, and whether each report was a proof.
+    seen: VecDeque<(DialBackNonce, bool)>,
 }
 
 impl Default for DialBacks {
@@ -48,24 +53,29 @@ impl DialBacks {
         if self.witnessed.take(now).is_ok() {
             let payload = stun::dial_back(env.transaction_id(), nonce);
             for _ in 0..WITNESS_COPIES {
-                env.transmit_main(now, to, payload.clone());
+                env.transmit(now, Socket::Survey, to, payload.clone(), None);
             }
         }
     }
 
-    pub(super) fn handle(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) {
-        let Some(nonce) = datagram.dial_back_nonce().filter(|nonce| !self.seen.contains(nonce)) else {
+    pub(super) fn handle(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>, is_proof: bool) {
+        let Some(nonce) = datagram.dial_back_nonce().filter(|nonce| !self.seen.contains(&(*nonce, is_proof)))
+        else {
             return;
         };
         if self.rate.take(now).is_err() {
             env.counters.dial_backs_refused += 1;
             return;
         }
-        self.seen.push_back(nonce);
+        self.seen.push_back((nonce, is_proof));
         if self.seen.len() > MAX_DIAL_BACKS as usize {
             self.seen.pop_front();
         }
         env.counters.dial_backs += 1;
-        env.send(ClientMessage::DialBackSeen { nonce });
+        env.send(if is_proof {
+            ClientMessage::DialBackSeen { nonce }
+        } else {
+            ClientMessage::DialBackInconclusive { nonce }
+        });
     }
 }

@@ -10,12 +10,12 @@
 //! anything to the addresses they come from. Some NATs drop these responses but still create state
 //! for them. When the node later sends to one of those addresses, the NAT picks a different
 //! external port, which makes it look symmetric. To avoid this false positive, discovery ignores
-//! mappings that differ only for those addresses. A symmetric NAT produces the same pattern if it
-//! happens to pick one port twice, which is not rare in a small block of ports. Unless the NAT
-//! preserved the local port, a second socket therefore repeats the mapping tests.
+//! mappings that differ only for those addresses. A symmetric NAT produces the same pattern if the
+//! server has only one address, or if the NAT happens to pick one port twice. Fresh sockets
+//! therefore repeat the mapping tests until the result is certain ([`evaluation`]).
 //!
 //! A NAT that allocates from a block of ports may or may not reuse a port for several destinations.
-//! The initial sample of 16 mappings is too small to tell, since duplicates are rare even if ports
+//! The initial sample of mappings is too small to tell, since duplicates are rare even if ports
 //! are reused. To find out, discovery keeps opening sockets one at a time after reporting its
 //! result. It stops when two mappings share a port, or when the sample is large enough to make port
 //! reuse very unlikely.
@@ -31,11 +31,13 @@
 //! If the server lacks the addresses a test requires, the corresponding fields of the result remain
 //! `None`.
 
+mod evaluation;
+
 use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::wire::{ClientMessage, StunServer};
-use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior};
+use meetpoint_proto::{Allocator, Mapping, NatBehavior};
 use web_time::{Duration, Instant};
 
 use super::allocator;
@@ -59,10 +61,10 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// which all but the ends of a block can be told.
 const ALLOCATOR_SOCKETS: usize = 3;
 /// A block is sampled until this many repeated ports are expected, if the NAT reuses ports: seeing none then has a chance of 1 in
-/// 150. For a block of 1,024 ports that takes thirty sockets, and an eighth of the block.
+/// 150. For a block of 1,024 ports that takes about an eighth of the block.
 const EXPECTED_REPEATS: usize = 5;
-/// Sockets for sampling a block, besides the first. A block that is too large for them is large enough.
-const MAX_BLOCK_SOCKETS: usize = 44;
+/// The maximum number of mappings for sampling a block. A block that needs more is large enough.
+const MAX_BLOCK_MAPPINGS: usize = 180;
 /// All mappings of one socket, in the order in which the NAT is asked for them.
 const DESTINATIONS: [Test; 4] = [Test::Baseline, Test::ToOtherIp, Test::ToOtherBoth, Test::ToOtherPort];
 
@@ -153,13 +155,18 @@ pub(crate) struct Discovery {
     reported: Option<NatBehavior>,
     /// The NAT is said to be symmetric.
     is_hinted: bool,
+    /// The number of fresh sockets that must still show a stable mapping before `found` is valid.
+    confirmations_left: usize,
+    /// The mapping behavior according to [other observers](super::observations). It applies if the
+    /// server's own addresses cannot decide.
+    pub(super) observed: Option<Mapping>,
 }
 
 impl Discovery {
     /// Asks for the socket. The server's addresses must be resolved. `hint` is what another node has found.
     pub(crate) fn new(env: &mut Env, now: Instant, server: StunServer, hint: Option<NatBehavior>) -> Self {
         let mut discovery = Self::asleep(server);
-        discovery.is_hinted = hint.and_then(|hint| hint.mapping).is_some_and(is_symmetric);
+        discovery.is_hinted = hint.and_then(|hint| hint.mapping).is_some_and(Mapping::is_symmetric);
         discovery.open(env, now);
         discovery
     }
@@ -180,6 +187,8 @@ impl Discovery {
             has_repeats: false,
             reported: None,
             is_hinted: false,
+            confirmations_left: 0,
+            observed: None,
         }
     }
 
@@ -194,13 +203,18 @@ impl Discovery {
 
     /// Whether the discovery found all that the server's addresses allow to find.
     pub(crate) fn is_complete(&self) -> bool {
-        let NatBehavior { mapping, filtering, .. } = self.found;
+        let NatBehavior { mapping, filtering, early_inbound, .. } = self.found;
+        if self.server.alternate.is_none() {
+            return mapping.is_some() || early_inbound.is_some();
+        }
+
         mapping.is_some() && (filtering.is_some() || self.server.alternate_port.is_none())
     }
 
-    /// The mapping behavior that the first socket has shown.
+    /// Returns the measured or assumed mapping behavior, as soon as there is one.
     pub(crate) fn mapping_found(&self) -> Option<Mapping> {
-        self.found.mapping
+        let is_assumed = self.found.is_mapping_assumed() && self.confirmations_left == 0;
+        self.found.mapping.or(is_assumed.then_some(Mapping::EndpointIndependent))
     }
 
     /// The behavior that was found, and the server's address that was asked first.
@@ -393,7 +407,7 @@ impl Discovery {
                 }
             }
             (Phase::Mapping, Some(_))
-                if self.is_hinted && !self.mapping(network).is_some_and(is_symmetric) =>
+                if self.is_hinted && !self.mapping(network).is_some_and(Mapping::is_symmetric) =>
             {
                 self.start_over(env, now);
             }
@@ -406,7 +420,7 @@ impl Discovery {
             }
             (Phase::Filtering | Phase::Mapping, Some(_)) => self.judge(env, network, now),
             (Phase::Filtering | Phase::Mapping, None) => self.stop(env),
-            (Phase::Ports, _) if self.found.mapping == Some(Mapping::EndpointIndependent) => {
+            (Phase::Ports, _) if self.confirmations_left > 0 => {
                 self.confirm_mapping(env, network, now);
             }
             (Phase::Ports, _) => self.next_socket(env, now),
@@ -436,52 +450,48 @@ impl Discovery {
 
     /// Evaluates the tests of the first socket.
     fn judge(&mut self, env: &mut Env, network: &Network, now: Instant) {
-        let mapping = self.mapping(network);
-        let is_translated = mapping.is_none_or(|mapping| mapping != Mapping::None);
-        self.external = self.mapped(Test::Baseline).map(|mapped| mapped.ip()).filter(|_| is_translated);
-        let is_fixed = mapping == Some(Mapping::EndpointIndependent);
-        let baseline = self.mapped(Test::Baseline).map(|mapped| mapped.port());
-        let keeps = is_fixed && baseline.is_some() && baseline == self.local_port;
-        self.found = NatBehavior {
-            mapping,
-            filtering: self.filtering(),
-            allocator: keeps.then_some(Allocator::Preserving),
-            hairpin: self
-                .outcomes
-                .get(&Test::Hairpin)
-                .filter(|_| is_fixed)
-                .map(|outcome| matches!(outcome, Outcome::Mapped(_))),
-            early_inbound: self.early_inbound().filter(|_| is_fixed),
-            port_reuse: None,
-            lifetime_s: None,
-            double_nat: None,
-            depth: None,
-            udp_blocked: false,
-        };
-        match mapping {
-            Some(Mapping::AddressDependent | Mapping::AddressAndPortDependent) => self.next_socket(env, now),
-            Some(Mapping::EndpointIndependent) if self.found.early_inbound == Some(true) && !keeps => {
-                self.more_sockets += 1;
-                self.reopen(env, now);
-            }
-            Some(Mapping::None | Mapping::EndpointIndependent) | None => self.conclude(env),
+        self.external =
+            self.mapped(Test::Baseline).map(|mapped| mapped.ip()).filter(|ip| !network.has_ip(*ip));
+        (self.found, self.confirmations_left) = self.evaluate(network);
+
+        if self.confirmations_left > 0 {
+            self.next_confirmation(env, now);
+        } else if self.found.mapping.is_some_and(Mapping::is_symmetric) {
+            self.next_socket(env, now);
+        } else {
+            self.conclude(env);
         }
     }
 
     /// Evaluates the mapping tests of a socket that has received no early packets. If its mappings
-    /// differ too, the NAT is symmetric.
+    /// differ, the NAT is symmetric.
     fn confirm_mapping(&mut self, env: &mut Env, network: &Network, now: Instant) {
         let mapping = self.mapping(network);
-        if !mapping.is_some_and(is_symmetric) {
-            return self.conclude(env);
+        if mapping.is_some_and(Mapping::is_symmetric) {
+            self.found = NatBehavior { mapping, filtering: self.found.filtering, ..NatBehavior::default() };
+            self.confirmations_left = 0;
+            return self.next_socket(env, now);
         }
 
-        self.found = NatBehavior { mapping, hairpin: None, early_inbound: None, ..self.found };
-        self.next_socket(env, now);
+        if self.is_moved(Test::ToOtherPort) == Some(false) {
+            self.confirmations_left -= 1;
+        }
+        if self.confirmations_left == 0 || self.more_sockets == ALLOCATOR_SOCKETS {
+            self.conclude(env);
+        } else {
+            self.next_confirmation(env, now);
+        }
     }
 
-    /// Notes the ports that this socket was given, and asks for another socket if there is more to learn.
-    fn next_socket(&mut self, env: &mut Env, now: Instant) {
+    /// Repeats the mapping tests from a fresh socket.
+    fn next_confirmation(&mut self, env: &mut Env, now: Instant) {
+        self.record_ports();
+        self.more_sockets += 1;
+        self.reopen(env, now);
+    }
+
+    /// Adds this socket's external ports to the sample that shows how the NAT allocates ports.
+    fn record_ports(&mut self) {
         let mut ports: Vec<u16> = Vec::new();
         for mapped in DESTINATIONS.into_iter().filter_map(|test| self.mapped(test)) {
             if !ports.contains(&mapped.port()) {
@@ -492,14 +502,19 @@ impl Discovery {
         self.pairs += ports.len() * self.ports.len() * destinations.saturating_sub(1) / destinations.max(1);
         self.has_repeats |= ports.iter().any(|port| self.ports.contains(port));
         self.ports.append(&mut ports);
+    }
+
+    /// Records this socket's ports, and requests another socket if there is more to learn.
+    fn next_socket(&mut self, env: &mut Env, now: Instant) {
+        self.record_ports();
         if self.more_sockets == ALLOCATOR_SOCKETS {
             self.report(env);
         }
+
+        let mappings = (self.more_sockets + 1) * self.destinations().len();
         let is_in_doubt =
             || matches!(self.allocator(), Some(Allocator::Block { .. })) && self.reuse().is_none();
-        if self.more_sockets >= ALLOCATOR_SOCKETS
-            && (self.more_sockets >= MAX_BLOCK_SOCKETS || !is_in_doubt())
-        {
+        if self.more_sockets >= ALLOCATOR_SOCKETS && (mappings >= MAX_BLOCK_MAPPINGS || !is_in_doubt()) {
             return self.conclude(env);
         }
         self.more_sockets += 1;
@@ -511,6 +526,10 @@ impl Discovery {
     }
 
     fn conclude(&mut self, env: &mut Env) {
+        if self.confirmations_left > 0 {
+            self.found = NatBehavior { filtering: self.found.filtering, ..NatBehavior::default() };
+        }
+
         self.report(env);
         let id = env.transaction_id();
         if let Some(question) = env.route.ask(id, self.server.primary, self.external) {
@@ -535,7 +554,11 @@ impl Discovery {
     }
 
     fn allocator(&self) -> Option<Allocator> {
-        if self.ports.is_empty() { self.found.allocator } else { allocator::of(&self.ports) }
+        if self.found.mapping.is_some_and(Mapping::is_symmetric) {
+            allocator::of(&self.ports)
+        } else {
+            self.found.allocator
+        }
     }
 
     /// Whether a port serves several destinations. One socket's mappings don't show that if the NAT looks at only a part of the
@@ -554,51 +577,6 @@ impl Discovery {
         self.running.clear();
     }
 
-    fn filtering(&self) -> Option<Filtering> {
-        match (self.outcomes.get(&Test::FromOtherIp), self.outcomes.get(&Test::FromOtherPort)) {
-            (Some(Outcome::Mapped(_)), _) => Some(Filtering::EndpointIndependent),
-            (Some(Outcome::Silent), Some(Outcome::Mapped(_))) => Some(Filtering::AddressDependent),
-            // Not even another port of an address that was sent to gets in.
-            (_, Some(Outcome::Silent)) => Some(Filtering::AddressAndPortDependent),
-            _ => None,
-        }
-    }
-
-    fn mapping(&self, network: &Network) -> Option<Mapping> {
-        let primary = self.mapped(Test::Baseline)?;
-        if network.has_ip(primary.ip()) {
-            return Some(Mapping::None);
-        }
-        let other_ip = self.mapped(Test::ToOtherIp);
-        let other_both = self.mapped(Test::ToOtherBoth);
-        let other_port = self.mapped(Test::ToOtherPort);
-        match (other_ip, other_both, other_port) {
-            (Some(ip), _, _) if ip == primary && self.early_inbound() == Some(true) => {
-                Some(Mapping::EndpointIndependent)
-            }
-            (_, _, Some(port)) if port != primary => Some(Mapping::AddressAndPortDependent),
-            (Some(ip), Some(both), _) if ip != both => Some(Mapping::AddressAndPortDependent),
-            (Some(ip), _, _) if ip == primary => Some(Mapping::EndpointIndependent),
-            (Some(_), Some(_), _) | (Some(_), None, Some(_)) => Some(Mapping::AddressDependent),
-            (Some(_), None, None) | (None, ..) => None,
-        }
-    }
-
-    /// The filtering tests' answers came from the alternate port of both addresses. If only the mappings towards those two differ
-    /// from the mapping towards the primary address, and the alternate address with the main port sees the primary's mapping, then
-    /// the early answers have caused the difference.
-    fn early_inbound(&self) -> Option<bool> {
-        let primary = self.mapped(Test::Baseline)?;
-        let moved = |test: Test| Some(self.mapped(test)? != primary);
-        match self.filtering()? {
-            Filtering::EndpointIndependent => Some(false),
-            Filtering::AddressDependent => moved(Test::ToOtherBoth),
-            Filtering::AddressAndPortDependent => {
-                Some(moved(Test::ToOtherBoth)? && moved(Test::ToOtherPort)? && !moved(Test::ToOtherIp)?)
-            }
-        }
-    }
-
     fn mapped(&self, test: Test) -> Option<SocketAddr> {
         match self.outcomes.get(&test)? {
             Outcome::Mapped(addr) => Some(*addr),
@@ -608,14 +586,6 @@ impl Discovery {
 
     fn grace(&self) -> Duration {
         (self.rtt.unwrap_or(ASSUMED_RTT) * 3).clamp(SILENCE_TIMEOUT_RANGE.0, SILENCE_TIMEOUT_RANGE.1)
-    }
-}
-
-/// One mapping for each destination, or for each address.
-const fn is_symmetric(mapping: Mapping) -> bool {
-    match mapping {
-        Mapping::AddressDependent | Mapping::AddressAndPortDependent => true,
-        Mapping::None | Mapping::EndpointIndependent => false,
     }
 }
 

@@ -305,7 +305,7 @@ impl Lifetime {
 /// Whether the node is behind a NAT or firewall that lets packets in only while it has state for them.
 pub(crate) fn can_forget(behavior: &NatBehavior) -> bool {
     match behavior.mapping {
-        None => false,
+        None => behavior.is_mapping_assumed(),
         Some(Mapping::None) => {
             behavior.filtering.is_some_and(|filtering| filtering != Filtering::EndpointIndependent)
         }

@@ -18,7 +18,7 @@ use super::pairs::CheckResponse;
 use super::punch::Punch;
 use super::{Output, PathAgent, Timer};
 use crate::api::{AllocationId, Base, CandidatePair, PathKind};
-use crate::stun::{self, Class, Datagram, TransactionId};
+use crate::stun::{self, Class, Datagram, Observation, TransactionId};
 
 /// The number of TURN channels to bind per candidate list before any candidate has responded. This
 /// covers the peer's NAT mapping and its relayed address in each address family.
@@ -169,6 +169,15 @@ impl PathAgent {
         if let Some(punch) = self.tickets.get_mut(&ticket) {
             punch.trigger(now, pair);
             self.run_ticket(now, cx, ticket);
+
+            // Guesses that only work in one direction can use up the rate limit. The peer must not
+            // be left with a path that this node cannot verify.
+            if matches!(pair.base, Base::Extra(_))
+                && !self.is_open()
+                && cx.budget.direct.is_exhausted(now, pair.remote)
+            {
+                self.send_guess(now, cx, ticket, Flow { pair, is_opener: false });
+            }
         } else if is_wanted {
             // If this check is rate-limited or lost, the peer's next check triggers another one.
             let _ = self.send_check(now, cx, ticket, pair);
@@ -261,6 +270,11 @@ impl PathAgent {
             // The rest of the agent has not noticed the change yet.
             self.push(Output::Observe { since: Some(now) });
         }
+        if pair.base == Base::Main
+            && let Some(mapped) = response.mapped()
+        {
+            self.push(Output::Observed(Observation { observer: pair.remote.ip(), mapped }));
+        }
         self.push(Output::Reached);
 
         self.advance_size_test(now, cx, &sent);
@@ -282,6 +296,7 @@ impl PathAgent {
 
         if is_first_direct {
             cx.counters.tickets_direct += 1;
+            self.schedule_guesses(now, cx, sent.ticket);
         }
         if is_first_direct && !skip_report {
             let elapsed_ms = u32::try_from(elapsed.as_millis()).unwrap_or(u32::MAX);

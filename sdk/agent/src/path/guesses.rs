@@ -103,13 +103,15 @@ impl Guesses {
             }
             Plan::Guess { ports } => {
                 let is_sequence = matches!(peer.allocator, Some(Allocator::Sequential { .. }));
-                let next = match plan::plan(Some(peer), Some(own)) {
-                    Plan::Spread { sockets } if own.early_inbound == Some(true) => {
-                        start + GUESS_INTERVAL * sockets.into() + MAX_START_SKEW
-                    }
-                    _ => start,
-                };
-                let guesses = Self { next, ..observed_only }.among(setting, ports)?;
+                let mut guesses = observed_only.among(setting, ports)?;
+                if let Plan::Spread { sockets } = plan::plan(Some(peer), Some(own))
+                    && own.early_inbound == Some(true)
+                {
+                    guesses.next += GUESS_INTERVAL * sockets.into() + MAX_START_SKEW;
+                    // The first ports of a sequence may have sent early packets under an older
+                    // ticket. Guessing one of those would move this node's mapping.
+                    guesses.offset = u32::from(sockets - 1);
+                }
                 if is_sequence { guesses } else { guesses.shuffled(rng) }
             }
             Plan::Cross { sockets } => {

@@ -35,6 +35,11 @@ pub(super) struct Pacer {
 }
 
 impl Pacer {
+    /// Returns whether the address has received all the checks that the current window allows.
+    pub(super) fn is_exhausted(&self, now: Instant, to: SocketAddr) -> bool {
+        self.targets.get(&to).is_some_and(|target| target.checks.clone().take(now).is_err())
+    }
+
     /// Takes one check out of the address's budget.
     ///
     /// # Errors

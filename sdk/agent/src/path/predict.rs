@@ -4,7 +4,7 @@
 //! guessed.
 
 use meetpoint_proto::wire::{Candidate, CandidateKind};
-use meetpoint_proto::{Allocator, NatBehavior, addr};
+use meetpoint_proto::{Allocator, NatBehavior, TicketId, addr};
 use web_time::{Duration, Instant};
 
 use super::context::Context;
@@ -25,6 +25,8 @@ const OPENER_DELAY: Duration = Duration::from_millis(10);
 const GUESSING_TIME: Duration = Duration::from_millis(1_800);
 /// How long a ticket that can't succeed lasts: behaviours are claims, and a few checks cost little.
 const HOPELESS_TICKET_LIFETIME: Duration = Duration::from_millis(800);
+/// How often a ticket checks whether its turn to guess ports has come.
+const GUESS_QUEUE_INTERVAL: Duration = Duration::from_millis(50);
 /// The private addresses beyond a router that are checked. They may belong to other machines here, and a peer names its best ones first.
 const MAX_ROUTED_CANDIDATES: usize = 3;
 
@@ -70,7 +72,8 @@ impl PathAgent {
             candidate.kind == CandidateKind::Host && !cx.network.is_routed_private(candidate.addr.ip())
         };
         let has_neighbours = candidates.iter().any(is_local);
-        if matches!(punch.plan, Plan::Relay(_)) && !has_neighbours {
+        let has_forwarded_port = candidates.iter().any(|candidate| candidate.kind == CandidateKind::Mapped);
+        if matches!(punch.plan, Plan::Relay(_)) && !has_neighbours && !has_forwarded_port {
             // Where there is a relay the two meet there under this ticket.
             if !cx.allocations.can_relay() {
                 punch.end_early(start + HOPELESS_TICKET_LIFETIME);
@@ -86,34 +89,49 @@ impl PathAgent {
         let counts = |behavior: NatBehavior| matches!(behavior.allocator, Some(Allocator::Sequential { .. }));
         punch.has_sequential_ports = own.is_some_and(counts);
         open_nats(cx, punch, start, introduced);
-        self.start_guesses(cx, punch, start, introduced);
+        Self::queue_guesses(cx, punch, start, introduced);
     }
 
-    fn start_guesses(
-        &mut self,
-        cx: &mut Context<'_>,
-        punch: &mut Punch,
-        start: Instant,
-        introduced: &TicketParams,
-    ) {
+    /// Prepares the port guesses that the plan requires, for [`Self::schedule_guesses`] to start.
+    fn queue_guesses(cx: &mut Context<'_>, punch: &mut Punch, start: Instant, introduced: &TicketParams) {
         let (Some(own), Some(peer)) = (&introduced.own, &introduced.peer) else { return };
         let observed = introduced.candidates.iter().find(|candidate| {
             let is_observed = candidate.kind == CandidateKind::Srflx && candidate.addr.is_ipv4();
             is_observed && cx.network.may_probe(candidate.addr)
         });
         let Some(observed) = observed.map(|candidate| candidate.addr) else { return };
-        if cx.budget.sockets.guessing().is_some() {
-            return;
-        }
         // A window counts on the very address that was observed.
         let window = introduced.window.filter(|window| window.ip == observed.ip());
         let setting = Setting { own, peer, window, observed };
-        let Some(mut guesses) = Guesses::new(punch.plan, &setting, start, cx.rng) else { return };
+        let guesses = Guesses::new(punch.plan, &setting, start, cx.rng);
+        punch.queued_guesses = guesses.map(|guesses| (punch.introduced, guesses));
+    }
+
+    /// Starts a ticket's guesses as soon as no other ticket is guessing, and lets the next ticket
+    /// proceed once they are over.
+    pub(super) fn schedule_guesses(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
+        let Some(punch) = self.tickets.get_mut(&ticket) else { return };
+        let Some((_, mut guesses)) = punch.queued_guesses.take() else {
+            // The other plans need their extra sockets until the ticket finishes.
+            if matches!(punch.plan, Plan::Guess { .. }) && !punch.is_guessing() {
+                cx.budget.sockets.release(self.peer, ticket);
+            }
+            return;
+        };
+
+        if let Some((peer, _)) = cx.budget.sockets.guessing() {
+            // With these plans, the peer's packets leave its NAT open, so a late start still works.
+            if peer != self.peer && matches!(punch.plan, Plan::Guess { .. } | Plan::Spread { .. }) {
+                punch.queued_guesses = Some((now + GUESS_QUEUE_INTERVAL, guesses));
+            }
+            return;
+        }
+
         let count = guesses.sockets();
-        let first = cx.budget.sockets.begin(self.peer, introduced.keys.ticket, count);
+        let first = cx.budget.sockets.begin(self.peer, ticket, count);
         guesses.set_first_socket(first);
-        self.push(Output::OpenSockets { first, count, ipv6: observed.is_ipv6() });
         punch.guess(guesses);
+        self.push(Output::OpenSockets { first, count, ipv6: false });
     }
 }
 

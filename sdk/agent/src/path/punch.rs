@@ -112,6 +112,8 @@ pub(super) struct Punch {
     /// of date after this ticket.
     pub(super) has_sequential_ports: bool,
     guesses: Option<Guesses>,
+    /// The guesses that have not started yet, and when to next try to start them.
+    pub(super) queued_guesses: Option<(Instant, Guesses)>,
     /// Whether the known NAT behaviors rule out a direct path.
     pub(super) is_relay_only: bool,
     /// The targets that still need an *opener*: a low-TTL check that creates a mapping on this
@@ -147,6 +149,7 @@ impl Punch {
             plan: Plan::Checks,
             has_sequential_ports: false,
             guesses: None,
+            queued_guesses: None,
             is_relay_only: false,
             openers: VecDeque::new(),
             opens_at: start,
@@ -212,7 +215,11 @@ impl Punch {
         self.skip_report = true;
         self.openers.clear();
         self.deferred.clear();
+        self.stop_guessing();
+    }
 
+    fn stop_guessing(&mut self) {
+        self.queued_guesses = None;
         if let Some(guesses) = &mut self.guesses {
             guesses.stop();
         }
@@ -325,8 +332,9 @@ impl Punch {
         let check = self.due.next();
         let opener = self.openers.front().map(|_| self.opens_at);
         let guess = self.guesses.as_ref().and_then(Guesses::deadline);
+        let queued = self.queued_guesses.as_ref().map(|(at, _)| *at);
 
-        [check, opener, guess].into_iter().flatten().fold(self.ends_at(), Instant::min)
+        [check, opener, guess, queued].into_iter().flatten().fold(self.ends_at(), Instant::min)
     }
 
     /// Returns the next target whose check is due.
@@ -410,9 +418,7 @@ impl Punch {
         let is_first_direct = kind == PathKind::Direct && self.direct_at.is_none();
         if is_first_direct {
             self.direct_at = Some(now);
-            if let Some(guesses) = &mut self.guesses {
-                guesses.stop();
-            }
+            self.stop_guessing();
         }
 
         is_first_direct

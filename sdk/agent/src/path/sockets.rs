@@ -2,7 +2,7 @@
 //!
 //! Only one hole punching attempt may guess ports at a time. No matter how many attempts the server
 //! starts, port guessing never sends faster or uses more file descriptors than a single attempt
-//! would.
+//! would. The other attempts wait for their turn.
 
 use std::collections::BTreeMap;
 
@@ -43,6 +43,11 @@ impl Sockets {
         self.guessing = Some((peer, ticket));
         self.stay_open = None;
         if count > 0 { self.take(count) } else { 0 }
+    }
+
+    /// Lets other tickets guess after this one has stopped sending from the main socket.
+    pub(super) fn release(&mut self, peer: NodeId, ticket: TicketId) {
+        self.guessing.take_if(|guessing| *guessing == (peer, ticket));
     }
 
     /// A ticket is over, with a direct path or without.

@@ -143,6 +143,8 @@ impl PathAgent {
             return self.end_ticket(now, cx, ticket);
         }
 
+        self.schedule_guesses(now, cx, ticket);
+
         while let Some(pair) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_opener(now)) {
             self.send_opener(now, cx, ticket, pair);
         }

@@ -17,7 +17,7 @@ use crate::api::{Output, Socket, StreamId};
 use crate::env::Env;
 use crate::network::Network;
 use crate::small::SmallMap;
-use crate::stun::{self, TransactionId};
+use crate::stun::{self, Datagram, Observation, TransactionId};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(300);
 /// Rounds over streams are less frequent, because each stream costs a handshake.
@@ -48,6 +48,8 @@ struct Round {
     dials: SmallMap<IpAddr, (Server, Dial)>,
     pending: Vec<Sample>,
     rtts: SmallMap<IpAddr, Duration>,
+    /// The address of the survey socket according to the previous response.
+    last_observation: Option<Observation>,
     samples_left: u32,
     next_at: Instant,
 }
@@ -111,6 +113,7 @@ impl Survey {
             dials: SmallMap::default(),
             pending: Vec::new(),
             rtts: SmallMap::default(),
+            last_observation: None,
             samples_left: if over_streams { 0 } else { SAMPLES },
             next_at: if over_streams { now + STREAM_ROUND_TIMEOUT } else { now },
         };
@@ -188,13 +191,17 @@ impl Survey {
         }
     }
 
-    pub(crate) fn answered(&mut self, now: Instant, env: &mut Env, id: TransactionId, source: SocketAddr) {
-        let Some(round) = &mut self.round else { return };
-        let is_answered = |sample: &Sample| sample.id == id && sample.to == source;
-        let Some(&Sample { relay, sent, .. }) = round.pending.iter().find(|sample| is_answered(sample))
-        else {
-            return;
-        };
+    /// Handles a response. Returns the two most recent observations of the survey socket, if any.
+    pub(crate) fn answered(
+        &mut self,
+        now: Instant,
+        env: &mut Env,
+        source: SocketAddr,
+        response: &Datagram<'_>,
+    ) -> Option<[Observation; 2]> {
+        let round = self.round.as_mut()?;
+        let is_answered = |sample: &Sample| sample.id == response.id() && sample.to == source;
+        let &Sample { relay, sent, .. } = round.pending.iter().find(|sample| is_answered(sample))?;
 
         let least = round.rtts.get_or_insert(relay, Duration::MAX);
         *least = now.saturating_duration_since(sent).min(*least);
@@ -204,6 +211,29 @@ impl Survey {
         if round.samples_left == 0 && round.pending.is_empty() && round.dials.is_empty() {
             round.next_at = now;
         }
+
+        if round.over_streams {
+            return None;
+        }
+        let observation = Observation { observer: source.ip(), mapped: response.mapped()? };
+        Some([round.last_observation.replace(observation)?, observation])
+    }
+
+    /// Calls `send` while the survey socket is open for this address family.
+    pub(crate) fn with_socket(&mut self, env: &mut Env, ipv6: bool, send: impl FnOnce(&mut Env)) {
+        if let Some(round) = self.round.as_ref().filter(|round| !round.over_streams) {
+            if round.targets.values().any(|to| to.is_ipv6() == ipv6) {
+                return send(env);
+            }
+
+            // The round's socket has the wrong family, so the round has to start over.
+            self.stop(env);
+            self.due_at = None;
+        }
+
+        env.push(Output::OpenSurvey { ipv6 });
+        send(env);
+        env.push(Output::CloseSurvey);
     }
 
     fn stop(&mut self, env: &mut Env) {

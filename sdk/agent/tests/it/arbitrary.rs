@@ -128,13 +128,13 @@ fn step() -> impl Strategy<Value = Step> {
 /// The node under test, its peers, and where it may send.
 struct Play {
     rig: Rig,
-    peers: [Rig; 2],
+    peers: Vec<Rig>,
     allowed: Vec<SocketAddr>,
 }
 
 impl Play {
     fn new() -> Self {
-        let mut peers = [Rig::new(2), Rig::new(3)];
+        let mut peers = vec![Rig::new(2), Rig::new(3)];
         peers.iter_mut().for_each(Rig::join);
         Self { rig: Rig::new(1), peers, allowed: Vec::new() }
     }

@@ -35,8 +35,9 @@ impl Builder {
 
     /// Sets the local port of the node's UDP socket.
     ///
-    /// A fixed port is useful for firewall rules and port forwarding. Port 0 selects any free port.
-    /// This setting overrides the port in [`Builder::udp_addr`].
+    /// A fixed port is useful for firewall rules and port forwarding. Peers also try this port at
+    /// the node's public IP address, so the router must forward the same port number. Port 0
+    /// selects any free port. This setting overrides the port in [`Builder::udp_addr`].
     ///
     /// # Examples
     ///

@@ -224,6 +224,7 @@ impl Builder {
         sources: Sources,
         egress: Arc<Egress>,
     ) -> Result<(Started, Driver), StartError> {
+        let fixed_port = Some(self.bind_addr().port()).filter(|port| *port != 0);
         let name: NodeName = trim(&self.name).parse().map_err(StartError::Name)?;
         let cluster: ClusterName = trim(&self.cluster).parse().map_err(StartError::Cluster)?;
         let own_name = name.to_string();
@@ -267,7 +268,8 @@ impl Builder {
         let (stage, stages) = watch::channel(Stage::Starting(failures.clone()));
         let cancel = CancellationToken::new();
         let parts = Parts {
-            agent: Agent::with_servers(config, servers.iter().map(|server| server.rank).collect(), seed),
+            agent: Agent::with_servers(config, servers.iter().map(|server| server.rank).collect(), seed)
+                .with_fixed_port(fixed_port),
             mux: Arc::clone(&mux),
             stun,
             allowlist,

@@ -145,6 +145,8 @@ pub(crate) struct Presence {
     observed: Vec<String>,
     /// The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
     mapping: Option<&'static str>,
+    /// Whether the mapping is assumed to be endpoint-independent. If so, `mapping` is null.
+    mapping_assumed: bool,
     /// The filtering behavior (RFC 4787) of the node's NAT, as measured by the node.
     filtering: Option<&'static str>,
     /// The longest idle period that the node's NAT mapping was observed to survive, in seconds.
@@ -263,6 +265,7 @@ impl Presence {
             source: view.source.to_string(),
             observed: view.observed.iter().map(ToString::to_string).collect(),
             mapping: behavior.mapping.map(Mapping::as_str),
+            mapping_assumed: behavior.is_mapping_assumed(),
             filtering: behavior.filtering.map(Filtering::as_str),
             nat_lifetime_s: behavior.lifetime_s,
             double_nat: behavior.double_nat,

@@ -43,6 +43,7 @@ fn kind_of(side: &TicketSide) -> &'static str {
         return "udp_blocked";
     }
     match (behavior.mapping, behavior.filtering, behavior.allocator) {
+        (None, ..) if behavior.is_mapping_assumed() => "cone",
         (None, ..) => "unknown",
         (Some(Mapping::None), ..) => "none",
         (Some(Mapping::EndpointIndependent), Some(Filtering::EndpointIndependent), _) => "full_cone",

@@ -36,7 +36,7 @@ fn add(world: &mut World, number: u8) -> Discovery {
     let began = world.now();
     let node = world.add_node(0, ip, 24, SigningKey::from_bytes(&[number; 32]));
     let told = |world: &World| world.session(node).and_then(|session| session.behavior);
-    let has_ports = |found: NatBehavior| found.mapping.is_some();
+    let has_ports = |found: NatBehavior| found.mapping.is_some() || found.is_mapping_assumed();
     let end = began + DISCOVERY_TIMEOUT;
     assert!(world.run_until(end, |world| told(world).is_some_and(has_ports)), "nothing is told");
     let planned = world.now() - began;

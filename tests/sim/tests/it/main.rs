@@ -7,6 +7,7 @@ mod hints;
 mod history;
 mod matrix;
 mod models;
+mod one_address;
 mod pairs;
 mod power;
 mod relay;

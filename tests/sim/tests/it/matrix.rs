@@ -288,7 +288,8 @@ fn every_pair_in_a_rough_network_matches_the_oracle() {
 #[test]
 fn every_type_is_recognised() {
     for nat in Nat::ALL.into_iter().filter(|nat| !nat.is_blocked()) {
-        for seed in 0..20 {
+        for seed in 0..40 {
+            let has_second_address = seed < 20;
             let has_hairpin = seed % 2 == 0;
             let kinds: Vec<MiddleboxKind> = nat
                 .middleboxes()
@@ -300,17 +301,16 @@ fn every_type_is_recognised() {
                 ServerLocation::Internet,
                 LinkQuality::Clear.conditions(&mut SeededRng::new(seed)),
             );
+            if has_second_address {
+                world.add_second_address();
+            }
             let site = world.add_site_behind(&kinds);
             let ip = if nat == Nat::Open { [20, 0, 10, 7] } else { [10, 0, 1, 2] };
             world.add_node(site, IpAddr::from(ip), 24, SigningKey::from_bytes(&[1; 32]));
             world.run_until(WARM_UP_TIMEOUT, |world| knows_its_nat(&world.nodes[0], nat));
             let found = world.nodes[0].behavior.expect("it says what it found");
             let kind = nat.kind();
-            assert_eq!(
-                (found.mapping, found.filtering),
-                (Some(kind.mapping), Some(kind.filtering)),
-                "{nat:?}"
-            );
+            assert!(oracle::is_measured(kind, found, has_second_address), "{nat:?}: {found:?}");
             let is_right = match (nat, found.allocator) {
                 (Nat::Open | Nat::Remap, None) => true,
                 (Nat::Sequential, Some(Allocator::Sequential { delta, .. })) => delta == 1,
@@ -325,7 +325,8 @@ fn every_type_is_recognised() {
             let is_fixed = kind.mapping == Mapping::EndpointIndependent;
             // With two NATs in a row the outer one hairpins, and the inner one's mapping admits the packet.
             assert_eq!(found.hairpin, is_fixed.then_some(has_hairpin), "{nat:?}");
-            assert_eq!(found.early_inbound, is_fixed.then_some(nat == Nat::EarlyInbound), "{nat:?}");
+            let is_tested = is_fixed || (nat == Nat::Open && !has_second_address);
+            assert_eq!(found.early_inbound, is_tested.then_some(nat == Nat::EarlyInbound), "{nat:?}");
             world.run_until(world.now() + Duration::from_secs(1), |_| false);
             let depth = world.nodes[0].behavior.and_then(|found| found.depth);
             let at_most = kinds.len() as u8;

@@ -111,6 +111,7 @@ fn a_stranger_finds_a_node_open() {
     let home =
         MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Random);
     let mut world = World::new(0, ServerLocation::Internet, clear(Setting::Loopback).conditions);
+    world.add_second_address();
     for (site, middlebox, ip) in [(0, open, [20, 0, 10, 7]), (1, home, [10, 0, 1, 2])] {
         world.add_site(Some(middlebox));
         world.add_node(site, ip.into(), 24, SigningKey::from_bytes(&[site as u8 + 1; 32]));
@@ -176,7 +177,7 @@ fn an_idle_path_outlasts_the_sockets_of_the_guesses() {
     let middlebox = |ports| MiddleboxKind::new(Mapping::AddressDependent, Filtering::AddressDependent, ports);
     let case = clear(Setting::TwoSites(middlebox(Ports::Sequential(1)), middlebox(Ports::Preserved)));
     let conditions = Conditions { one_way: [5, 99].map(Duration::from_millis), ..case.conditions };
-    let case = Case { seed: 22_528, conditions, trial: Trial::Time, ..case };
+    let case = Case { seed: 22_528, has_second_address: true, conditions, trial: Trial::Time, ..case };
     let report = case.run();
     assert!(report.direct_after.is_some() && report.faults.is_empty(), "{}", complain(&case, &report.faults));
 }
@@ -218,5 +219,6 @@ fn clear(setting: Setting) -> Case {
         trial: Trial::None,
         twin_lans: false,
         two_homed: false,
+        has_second_address: false,
     }
 }

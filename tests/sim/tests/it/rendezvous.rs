@@ -39,6 +39,8 @@ fn conditions(one_way_ms: [u64; 2]) -> Conditions {
 /// Alice and Bob behind their NATs, connected to Carol in the open; the server has just been killed.
 fn world_without_server(seed: u64, nats: [Nat; 2], conditions: Conditions) -> World {
     let mut world = World::new(seed, ServerLocation::Internet, conditions);
+    // Only a node that a dial-back has proven reachable may introduce others.
+    world.add_second_address();
     for (at, nat) in nats.into_iter().chain([Nat::Open]).enumerate() {
         let (site, number) = (world.add_site_behind(&nat.middleboxes()), at as u8);
         let ip = if nat == Nat::Open { [20, 0, 10 + number, 7] } else { [10, 0, 1 + number, 2] };

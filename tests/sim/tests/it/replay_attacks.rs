@@ -31,14 +31,20 @@ struct Tapped {
 }
 
 impl Tapped {
+    /// Returns the first run in which the node that responds to checks uses its own allocation.
     fn new() -> Self {
+        let mut runs = (0..20).map(Self::with_seed);
+        runs.find(|run| run.passed_on(REQUEST).1 == addr(SERVER)).expect("a check in ChannelData")
+    }
+
+    fn with_seed(seed: u64) -> Self {
         let conditions = Conditions {
             one_way: [Duration::from_millis(10); 2],
             jitter: Duration::ZERO,
             loss_permille: 0,
             json: false,
         };
-        let mut world = World::with_relay(5, ServerLocation::Internet, conditions);
+        let mut world = World::with_relay(seed, ServerLocation::Internet, conditions);
         for site in 0..2_u8 {
             world.add_site(Some(SYMMETRIC));
             let key = SigningKey::from_bytes(&[site + 1; 32]);
@@ -111,7 +117,6 @@ fn a_replayed_answer_confirms_nothing() {
 fn a_frame_from_elsewhere_is_not_the_relays() {
     let mut tapped = Tapped::new();
     let (to, source, frame) = tapped.passed_on(REQUEST);
-    assert_eq!(source, addr(SERVER), "it is ChannelData");
     for (source, repeated, unsolicited) in [(addr(MALLORY), 0, 1), (source, 1, 0)] {
         let (before, after, _) = tapped.replay(to, source, &frame);
         let seen = (after.checks_repeated - before.checks_repeated, after.unsolicited - before.unsolicited);

@@ -66,13 +66,13 @@ fn a_nat_behind_the_nat_is_told_by_the_router() {
     for (router, expect) in cases {
         let mut world = world();
         let node = add(&mut world);
-        assert!(both_say(&mut world, node, |nat| nat.mapping.is_some()), "it finds out");
+        assert!(both_say(&mut world, node, |nat| nat.is_mapping_assumed()), "it finds out");
         assert_eq!(world.external(0), external.parse::<SocketAddr>().ok().map(|addr| addr.ip()));
         let addrs = vec![router.parse().expect("an address")];
         world.input(node, Input::Mapped { addrs });
         let is_so = both_say(&mut world, node, |nat| nat.double_nat == expect);
         assert!(is_so, "{router}: {:?} instead of {expect:?}", world.nodes[node].behavior);
         let found = world.nodes[node].behavior.expect("found");
-        assert_eq!(found.mapping, Some(Mapping::EndpointIndependent), "all else stays");
+        assert!(found.is_mapping_assumed(), "all else stays");
     }
 }

@@ -1,5 +1,7 @@
 //! Tests of how a NAT's behavior is derived from the answers.
 
+use meetpoint_proto::Filtering;
+
 use super::*;
 use crate::testing::{env, start_of_time};
 
@@ -108,9 +110,19 @@ fn answers_count_only_from_where_they_were_asked_for() {
 /// Runs discovery behind a port-restricted NAT. Each entry of `sockets` lists the external ports of
 /// one socket, in the order of `DESTINATIONS`.
 fn discover(sockets: &[[u16; 4]]) -> NatBehavior {
+    discover_at(server(), None, sockets)
+}
+
+/// Like [`discover`], but with a server that has one address and two ports.
+fn discover_with_one_address(hint: Option<NatBehavior>, sockets: &[[u16; 2]]) -> NatBehavior {
+    let sockets: Vec<[u16; 4]> = sockets.iter().map(|[main, other]| [*main, 0, 0, *other]).collect();
+    discover_at(StunServer { alternate: None, ..server() }, hint, &sockets)
+}
+
+fn discover_at(server: StunServer, hint: Option<NatBehavior>, sockets: &[[u16; 4]]) -> NatBehavior {
     let now = start_of_time();
     let mut env = env();
-    let mut discovery = Discovery::new(&mut env, now, server(), None);
+    let mut discovery = Discovery::new(&mut env, now, server, hint);
 
     for ports in sockets {
         discovery.opened(&mut env, now, Some(50_000));
@@ -162,4 +174,43 @@ fn stalled_node_still_waits_for_responses() {
     }
 
     assert_eq!(discovery.deadline(), Some(now + discovery.grace()));
+}
+
+#[test]
+fn one_address_leads_to_an_assumption() {
+    let wrong_hint =
+        NatBehavior { mapping: Some(Mapping::AddressAndPortDependent), ..NatBehavior::default() };
+    let cases: [(_, &[[u16; 2]], _); 5] = [
+        (None, &[[50_000; 2]], false),
+        (None, &[[7_500; 2], [7_300; 2]], false),
+        (None, &[[50_000, 7_020], [50_000; 2]], true),
+        (None, &[[7_500, 7_020], [7_300; 2], [7_990; 2]], true),
+        (Some(wrong_hint), &[[50_000; 2], [50_000, 7_020], [50_000; 2]], true),
+    ];
+
+    for (hint, sockets, is_early) in cases {
+        let found = discover_with_one_address(hint, sockets);
+        assert!(found.is_mapping_assumed(), "{sockets:?}: {found:?}");
+        assert_eq!(found.early_inbound, Some(is_early), "{sockets:?}");
+    }
+}
+
+#[test]
+fn one_address_detects_a_symmetric_nat_that_picks_a_port_twice() {
+    for repeated in 0..4 {
+        let mut sockets = [[7_500, 7_020], [7_300, 7_800], [7_990, 7_120], [7_710, 7_050]];
+        sockets[repeated][1] = sockets[repeated][0];
+
+        let found = discover_with_one_address(None, &sockets);
+        assert_eq!(found.mapping, Some(Mapping::AddressAndPortDependent), "{sockets:?}");
+        assert!(matches!(found.allocator, Some(Allocator::Block { .. })), "{found:?}");
+    }
+}
+
+#[test]
+fn port_forwarder_in_front_of_the_server_is_not_reported_as_a_nat() {
+    let forwarder = |port| Outcome::Mapped(SocketAddr::from(([10, 0, 2, 100], port)));
+    let found = discovery(server(), &[(Test::Baseline, forwarder(1)), (Test::ToOtherPort, forwarder(2))]);
+
+    assert_eq!(found.evaluate(&Network::default()), (NatBehavior::default(), 0));
 }

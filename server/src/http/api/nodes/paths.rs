@@ -52,6 +52,8 @@ struct PairNode {
     class: Option<&'static str>,
     /// The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
     mapping: Option<&'static str>,
+    /// Whether the mapping is assumed to be endpoint-independent. If so, `mapping` is null.
+    mapping_assumed: bool,
     /// The filtering behavior (RFC 4787) of the node's NAT, as measured by the node.
     filtering: Option<&'static str>,
     /// The most recent rejection, if the node is offline and the server has rejected its attempt to
@@ -84,6 +86,8 @@ struct PairSide {
     class: Option<&'static str>,
     /// The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
     mapping: Option<&'static str>,
+    /// Whether the mapping is assumed to be endpoint-independent. If so, `mapping` is null.
+    mapping_assumed: bool,
     /// The filtering behavior (RFC 4787) of the node's NAT, as measured by the node.
     filtering: Option<&'static str>,
     /// The types of candidate addresses that the node offered: `host`, `srflx`, `mapped` or
@@ -206,6 +210,7 @@ impl PairNode {
             present: false,
             class: class.map(NetworkClass::as_str),
             mapping: None,
+            mapping_assumed: false,
             filtering: None,
             refused: refused.map(|refused| Refusal::new(refused, UnixMs::now())),
         }
@@ -219,6 +224,7 @@ impl PairNode {
             present: true,
             class: presence.class.map(|(class, _)| class.as_str()),
             mapping: behavior.mapping.map(Mapping::as_str),
+            mapping_assumed: behavior.is_mapping_assumed(),
             filtering: behavior.filtering.map(Filtering::as_str),
             refused: None,
         }
@@ -308,6 +314,7 @@ impl PairSide {
             id: view.nodes[at].to_string(),
             class: view.classes[at].map(NetworkClass::as_str),
             mapping: behavior.mapping.map(Mapping::as_str),
+            mapping_assumed: behavior.is_mapping_assumed(),
             filtering: behavior.filtering.map(Filtering::as_str),
             offered: view.offered[at].iter().map(|kind| kind_word(*kind)).collect(),
             said: view.said[at].map(|said| match said {

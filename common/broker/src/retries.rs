@@ -1,0 +1,84 @@
+//! Retries a stalled connection attempt with another strategy.
+//!
+//! Two kinds of attempt can fail in a way that more checks cannot repair:
+//!
+//! * The target has declared itself PUBLIC and waits for the requester's checks, but a firewall
+//!   drops them. In the retry, both nodes send checks.
+//! * A check has reached a NAT before the node behind it sent its own, and the NAT has reacted by
+//!   moving the mapping. This is a race that the nodes cannot avoid before they know their NATs. In
+//!   the retry, the peer guesses the port.
+
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::{Filtering, Mapping, NatBehavior, TicketId};
+
+use crate::Broker;
+use crate::introduce::Cause;
+use crate::state::{Presence, Timer};
+
+/// The time after which an attempt counts as stalled, in addition to [`RETRY_ROUND_TRIPS`]. Each
+/// node has sent at least six checks by then.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The round trips that the introduction, the checks and the report may take.
+const RETRY_ROUND_TRIPS: u32 = 4;
+/// How long a declaration is not tested again after a failure, since each test delays a connection.
+const DECLARATION_BACKOFF: Duration = Duration::from_secs(60 * 60);
+
+impl Broker {
+    /// Schedules a retry if the ticket could need one.
+    pub(crate) fn schedule_retry(&mut self, now: Instant, ticket: TicketId) {
+        if let Some((at, _)) = self.plan_retry(ticket) {
+            self.timers.set(Timer::Retry(ticket), Some(at.max(now)));
+        }
+    }
+
+    /// Reintroduces the nodes of a stalled ticket.
+    pub(crate) fn retry(&mut self, now: Instant, ticket: TicketId) {
+        let Some((_, cause)) = self.plan_retry(ticket) else { return };
+        let Some(record) = self.tickets.get_mut(&ticket) else { return };
+        record.retry_from = None;
+        let requester = record.asker;
+        let target = record.target;
+
+        if record.is_target_passive
+            && let Some(presence) = self.presence_mut(target)
+        {
+            presence.review_at = Some(now + DECLARATION_BACKOFF);
+        }
+
+        let presences = self.presence(requester).zip(self.presence(target));
+        if presences.is_some_and(|(requester, target)| self.has_ticket_capacity(requester, target)) {
+            self.introduce(now, requester, target, cause);
+        }
+    }
+
+    /// Returns when and why to retry a ticket, or `None` if no other strategy would help.
+    fn plan_retry(&self, ticket: TicketId) -> Option<(Instant, Cause)> {
+        let record = self.tickets.get(&ticket).filter(|record| record.direct_after.is_none())?;
+        let requester = self.presence(record.asker)?;
+        let target = self.presence(record.target)?;
+
+        let rtt = requester.ping.rtt.max(target.ping.rtt).unwrap_or_default();
+        let at = record.retry_from? + RETRY_DELAY + rtt * RETRY_ROUND_TRIPS;
+        if record.is_target_passive {
+            return target.is_declared_public().then_some((at, Cause::NewInformation));
+        }
+
+        // If either NAT may be the cause, the random ticket ID varies the choice between attempts.
+        let mut sides = [(requester, target), (target, requester)];
+        sides.rotate_left(usize::from(ticket.as_bytes()[0] % 2));
+        let (moved, _) = sides.into_iter().find(|(node, peer)| may_have_moved(node, peer))?;
+        Some((at, Cause::MovedPort(moved.node)))
+    }
+}
+
+/// Returns whether an early packet can move the mapping of `node`, and `peer` would then have to
+/// guess the new port.
+fn may_have_moved(node: &Presence, peer: &Presence) -> bool {
+    let can_guess = |nat: NatBehavior| {
+        nat.filtering == Some(Filtering::AddressAndPortDependent)
+            && !nat.mapping.is_some_and(Mapping::is_symmetric)
+    };
+
+    node.behavior.is_some_and(|nat| nat.early_inbound == Some(true)) && peer.behavior.is_some_and(can_guess)
+}
