@@ -142,3 +142,28 @@ fn nodes_recover_from_a_server_killed_during_a_punch() {
         assert_eq!(node.process.terminate().expect("a clean end").code(), Some(0));
     }
 }
+
+/// Two random symmetric NATs rule out guessing, and the server has no relay.
+#[test]
+fn a_manually_forwarded_port_gives_a_direct_path() {
+    let Some(mut lab) = lab_or_skip("a_manually_forwarded_port_gives_a_direct_path") else { return };
+    let mut gateway = lab.gateway(NatKind::SymmetricRandom).expect("a gateway");
+    let nas = lab.host_behind(&mut gateway).expect("a host");
+    let [caller, called] = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
+
+    let rule = format!("add rule ip nat_lab from_world iifname wan udp dport 41000 dnat to {}", nas.addr());
+    assert!(lab.router(&gateway).command("nft").arg(rule).status().expect("nft runs").success());
+
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
+    let mut called = start(&server, &called, "called", &["--echo"]);
+    called.event("behavior");
+
+    let mut nas = start(&server, &nas, "nas", &["--port", "41000", "--echo", "--connect", "called"]);
+    assert_eq!(nas.event("path")["kind"], "direct");
+    nas.event("echo");
+
+    let mut caller = start(&server, &caller, "caller", &["--connect", "nas"]);
+    assert_eq!(caller.event("path")["kind"], "direct");
+    caller.event("echo");
+}

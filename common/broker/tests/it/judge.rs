@@ -450,3 +450,23 @@ fn a_joining_member_is_announced_once_with_the_class_that_needs_no_measurement()
         assert_eq!(announced.map(|peer| peer.class).collect::<Vec<_>>(), [class]);
     }
 }
+
+#[test]
+fn only_older_nodes_receive_assumptions_as_measurements() {
+    let mut rig = Rig::new(EffectiveNetwork::Public);
+    let old = join_as(&mut rig, 1, "20.0.0.11:5000", "10.0.1.2", |hello| hello.revision = 6);
+    let new = join_as(&mut rig, 2, "20.0.0.12:5000", "10.0.2.2", |hello| hello.revision = 7);
+    let behavior =
+        NatBehavior { filtering: Some(Filtering::AddressAndPortDependent), ..NatBehavior::default() };
+    for (conn, source) in [(old, "20.0.0.11:7000"), (new, "20.0.0.12:7000")] {
+        rig.observe(conn, source);
+        rig.say(conn, ClientMessage::Behavior { behavior });
+    }
+
+    rig.say(old, connect("node-2"));
+
+    for (conn, expected) in [(old, Some(Mapping::EndpointIndependent)), (new, None)] {
+        let introduction = rig.introductions(conn)[0];
+        assert_eq!([introduction.own, introduction.peer].map(|nat| nat.unwrap().mapping), [expected; 2]);
+    }
+}
