@@ -98,10 +98,7 @@ impl Broker {
         let target_active = !target.proven_reachable() && !tests_declaration(now, requester, target);
         let requester_active = !requester.proven_reachable() || !target_active || has_fixed_port(requester);
 
-        let requests = match cause {
-            Cause::Request(request) => vec![request],
-            Cause::NewInformation | Cause::MovedPort(_) => Vec::new(),
-        };
+        let requests = if let Cause::Request(request) = cause { vec![request] } else { Vec::new() };
         let to_target = direction_key(&secret, &ticket, &requester.node, &target.node);
         let to_requester = direction_key(&secret, &ticket, &target.node, &requester.node);
         let for_requester =
@@ -123,6 +120,7 @@ impl Broker {
             nodes: [requester.node, target.node],
             direct_after: None,
             is_nat_unknown: requester.behavior.is_none() || target.behavior.is_none(),
+            unmeasured_side: [requester, target].iter().position(|node| node.behavior.is_none()),
             is_target_passive: !target_active,
             retry_from: (!matches!(cause, Cause::MovedPort(_))).then_some(now),
         };

@@ -64,9 +64,10 @@ impl Broker {
             return target.is_declared_public().then_some((at, Cause::NewInformation));
         }
 
-        // If either NAT may be the cause, the random ticket ID varies the choice between attempts.
+        // If either NAT may be the cause, suspect the node that did not know that it had to send
+        // first. Otherwise, the random ticket ID varies the choice between attempts.
         let mut sides = [(requester, target), (target, requester)];
-        sides.rotate_left(usize::from(ticket.as_bytes()[0] % 2));
+        sides.rotate_left(record.unmeasured_side.unwrap_or(usize::from(ticket.as_bytes()[0] % 2)));
         let (moved, _) = sides.into_iter().find(|(node, peer)| may_have_moved(node, peer))?;
         Some((at, Cause::MovedPort(moved.node)))
     }

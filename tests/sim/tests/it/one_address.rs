@@ -138,7 +138,7 @@ fn node_that_dials_before_it_knows_its_nat_recovers_from_early_packets() {
 
     for seed in 0..40 {
         let mut world = World::new(seed, ServerLocation::Internet, conditions);
-        let home = add(&mut world, HOME);
+        let home = add(&mut world, if seed % 2 == 0 { HOME } else { Nat::EarlyInbound.kind() });
         let node = start(&mut world, Nat::EarlyInbound.kind(), None);
 
         assert!(connects_directly(&mut world, node, home), "seed {seed}");
