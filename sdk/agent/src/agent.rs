@@ -120,7 +120,7 @@ pub struct Agent {
     rate_limit_reported_at: Option<Instant>,
     relay_list: RelayList,
     survey: Survey,
-    stale_socket: StaleSocket,
+    stale_socket: Box<StaleSocket>,
     /// The candidates that were last sent to the server.
     reported_candidates: Option<ReportedCandidates>,
     /// The application's latest report on its cluster layer, if it has one.
@@ -192,7 +192,7 @@ impl Agent {
             rate_limit_reported_at: None,
             relay_list: RelayList::default(),
             survey: Survey::default(),
-            stale_socket: StaleSocket::default(),
+            stale_socket: Box::default(),
             reported_candidates: None,
             member_report: None,
             offers: Offers::default(),
@@ -579,8 +579,8 @@ impl Agent {
 
     fn datagram(&mut self, now: Instant, socket: Socket, source: SocketAddr, payload: &[u8]) {
         let source = addr::unmap(source);
-        if let (Socket::Main, Some(quiet)) = (socket, &mut self.env.quiet) {
-            quiet.on_received(source);
+        if socket == Socket::Main {
+            self.on_main_datagram(source);
         }
         if payload.first().is_some_and(|first| is_channel_data(*first)) {
             return match self.relays.at(socket, source).read_channel(socket, source, payload) {

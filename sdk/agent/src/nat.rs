@@ -169,7 +169,7 @@ impl Nat {
         matches!(self.behavior.and_then(|behavior| behavior.allocator), Some(Allocator::Sequential { .. }))
     }
 
-    fn mapping(&self, ipv6: bool) -> Option<SocketAddr> {
+    pub(crate) fn mapping(&self, ipv6: bool) -> Option<SocketAddr> {
         self.observers.get(&ipv6)?.current().mapped()
     }
 

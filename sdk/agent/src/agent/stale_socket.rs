@@ -8,7 +8,7 @@
 //! request succeeds and the main socket still gets no response afterwards. If the driver has to
 //! keep the port, a [`QuietPeriod`] lets the entries expire instead.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use web_time::{Duration, Instant};
 
@@ -17,10 +17,11 @@ use crate::api::{Output, Socket};
 use crate::env::QuietPeriod;
 use crate::stun::{self, TransactionId};
 
-/// How long each step of a test waits for a response.
-const STEP_TIMEOUT: Duration = Duration::from_secs(2);
-/// The number of steps in which the main socket must fail after the fresh port has succeeded.
-const CONFIRMATIONS: u8 = 2;
+/// How long the fresh port waits for its response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The number of requests from the main socket that must fail after the fresh port has succeeded.
+const CONFIRMATIONS: u8 = 8;
+const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay before a silent server is tested again. It doubles after each test.
 const RETEST_DELAY: Duration = Duration::from_secs(10);
 /// The maximum number of tests while a server stays silent. They span 21 minutes, after which a
@@ -39,10 +40,15 @@ const STABLE_TIME: Duration = Duration::from_secs(600);
 pub(super) struct StaleSocket {
     silent: Vec<SilentServer>,
     test: Option<Test>,
+    /// The server that last observed the node, and the address that it saw.
+    observation: Option<(SocketAddr, IpAddr)>,
+    /// The server that saw the previous address, if the node has moved to another server. Only the
+    /// flow to that server can reveal stale entries, so it counts as silent until it responds.
+    former: Option<SocketAddr>,
     /// The position in [`HOLD_OFFS_S`] for the next replacement.
     level: usize,
     hold_off_until: Option<Instant>,
-    /// The server that caused the last replacement, until it responds again.
+    /// The server that has yet to observe the node after the last replacement.
     awaited: Option<SocketAddr>,
 }
 
@@ -88,9 +94,13 @@ impl StaleSocket {
 impl Agent {
     /// Tracks which STUN servers are silent, and schedules the next step.
     pub(super) fn review_socket(&mut self, now: Instant) {
-        let state = &mut self.stale_socket;
-        state.silent.retain(|server| self.nat.is_responsive(server.addr) == Some(false));
-        for addr in self.nat.silent_servers() {
+        self.track_former_server();
+
+        let state = &mut *self.stale_socket;
+        state.silent.retain(|server| {
+            state.former == Some(server.addr) || self.nat.is_responsive(server.addr) == Some(false)
+        });
+        for addr in self.nat.silent_servers().chain(state.former) {
             if state.silent.iter().all(|server| server.addr != addr) {
                 state.silent.push(SilentServer { addr, tests: 0, test_at: now });
             }
@@ -108,23 +118,58 @@ impl Agent {
             && !self.nat.has_pending_request(now)
         {
             state.awaited = None;
-            self.env.quiet = None;
+            if state.former.is_none() {
+                self.env.quiet = None;
+            }
             self.on_nat_rebinding(now);
         }
+    }
+
+    /// Records that the flow between the main socket and `source` works.
+    pub(super) fn on_main_datagram(&mut self, source: SocketAddr) {
+        self.stale_socket.former.take_if(|former| *former == source);
+        if let Some(quiet) = &mut self.env.quiet {
+            quiet.on_received(source);
+        }
+    }
+
+    fn track_former_server(&mut self) {
+        let state = &mut self.stale_socket;
+        let Some(server) = self.nat.server() else {
+            state.former = None;
+            return;
+        };
+
+        if server.is_ipv4()
+            && let Some(mapped) = self.nat.mapping(false)
+            && let Some((former, ip)) = state.observation.replace((server, mapped.ip()))
+            && former != server
+            && ip != mapped.ip()
+        {
+            state.former = Some(former);
+        }
+
+        state.former.take_if(|former| !self.network.may_probe(*former));
     }
 
     /// Starts a test, or takes the next step of the current one.
     pub(super) fn test_socket(&mut self, now: Instant) {
         let Some(mut test) = self.stale_socket.test.take() else { return self.start_socket_test(now) };
-        let is_silent = self.nat.silent_servers().any(|server| server == test.server);
+        let is_former = self.stale_socket.former == Some(test.server);
+        let is_silent = is_former || self.nat.silent_servers().any(|server| server == test.server);
 
         match test.confirmations {
             Some(0) if is_silent => self.replace_socket(now, test.server),
             Some(remaining) if is_silent => {
                 // The server may have just come back, so the main socket gets another chance.
-                self.nat.suspect(now);
+                if is_former {
+                    self.env.transmit_main(now, test.server, stun::binding(test.id));
+                } else {
+                    self.nat.suspect(now);
+                }
+
                 test.confirmations = Some(remaining - 1);
-                test.step_at = now + STEP_TIMEOUT;
+                test.step_at = now + CONFIRMATION_INTERVAL;
                 self.stale_socket.test = Some(test);
                 return;
             }
@@ -145,7 +190,8 @@ impl Agent {
         let id = self.env.transaction_id();
         self.env.push(Output::OpenSurvey { ipv6: server.is_ipv6() });
         self.env.transmit(now, Socket::Survey, server, stun::binding(id), None);
-        self.stale_socket.test = Some(Test { server, id, step_at: now + STEP_TIMEOUT, confirmations: None });
+        self.stale_socket.test =
+            Some(Test { server, id, step_at: now + RESPONSE_TIMEOUT, confirmations: None });
     }
 
     fn replace_socket(&mut self, now: Instant, server: SocketAddr) {
@@ -157,7 +203,7 @@ impl Agent {
         let hold_off = Duration::from_secs(HOLD_OFFS_S[state.level]);
         state.level = (state.level + 1).min(HOLD_OFFS_S.len() - 1);
         state.hold_off_until = Some(now + hold_off);
-        state.awaited = Some(server);
+        state.awaited = if state.former == Some(server) { self.nat.server() } else { Some(server) };
 
         // The quiet period is cancelled as soon as the driver reports a new port.
         self.env.quiet = Some(QuietPeriod::new(server.is_ipv6(), now + hold_off.min(MAX_QUIET_PERIOD)));
