@@ -1,6 +1,6 @@
 //! One case for each row of the admission rules, with the real server, the real node and real NATs.
 //!
-//! Four servers run: DYNAMIC with a public seed, PUBLIC, without any seed, and PRIVATE on a LAN. Nodes that fail after
+//! One server runs for each variant of [`At`]. Nodes that fail after
 //! their minute of probation start first. The others start one after the other meanwhile: on a busy machine a node that
 //! starts with all others may be classified a second time before its first class was read.
 
@@ -23,6 +23,8 @@ enum At {
     Lifted,
     /// PUBLIC, with a seed that is declared PUBLIC.
     Public,
+    /// Like `Public`, with a second address from which the server sends dial-backs.
+    DialingBack,
     /// DYNAMIC, without a seed.
     Seedless,
     /// PRIVATE, on a LAN.
@@ -69,7 +71,7 @@ const SLOW_CASES: usize = 3;
 const NODES: &[NodeCase] = &[
     (
         &["stun/not-proven", "address/named"],
-        At::Public,
+        At::DialingBack,
         From::Home,
         &[DECLARED_ADDR_FLAG],
         Rejected("unreachable"),
@@ -119,9 +121,10 @@ const NODES: &[NodeCase] = &[
         &["--node-network-type=PRIVATE"],
         Rejected("declared_private_in_public_cluster"),
     ),
+    (&["stun/untested"], At::Public, From::Open, &[], Classes(&[("PublicUndefined", "observed")])),
     (
         &["public/undeclared", "stun/proven"],
-        At::Public,
+        At::DialingBack,
         From::Open,
         &[],
         Classes(&[("PublicUndefined", "observed"), ("PublicReachable", "proven")]),
@@ -196,7 +199,7 @@ struct Topology {
     home: Host,
     blocked: Host,
     lan: Host,
-    servers: [(At, Server, Host); 5],
+    servers: [(At, Server, Host); 6],
 }
 
 impl Topology {
@@ -205,20 +208,20 @@ impl Topology {
             .map(|kind| lab.node(kind).expect("a host"));
         let mut gateway = lab.gateway(NatKind::PortRestricted).expect("a gateway");
         let [lan_server, lan] = [(); 2].map(|()| lab.host_behind(&mut gateway).expect("a host"));
-        let [lifted, relaying, seedless] = [(); 3].map(|()| lab.node(NatKind::Open).expect("a host"));
+        let [lifted, public, relaying, seedless] = [(); 4].map(|()| lab.node(NatKind::Open).expect("a host"));
 
         let serve = |at: At, host: &Host, flags: &[&str]| {
             let server = Server::start(host.command(meetpoint()), &data.join(format!("{at:?}")), flags);
             (at, server, host.clone())
         };
         let seed = |host: &Host| format!("--seed=main@{}:8080", host.addr());
-        // The rows `stun/proven` and `stun/not-proven` are about the result of a dial-back.
         let stun = second_stun_address(&lab);
-        let public =
-            [&stun, &seed(lab.server()), "--cluster-network-type=PUBLIC", "--node-network-type=PUBLIC"];
+        let public_cluster = "--cluster-network-type=PUBLIC";
+        let public_seed = "--node-network-type=PUBLIC";
         let servers = [
             serve(At::Lifted, &lifted, &[&seed(&lifted)]),
-            serve(At::Public, lab.server(), &public),
+            serve(At::Public, &public, &[&seed(&public), public_cluster, public_seed]),
+            serve(At::DialingBack, lab.server(), &[&seed(lab.server()), public_cluster, public_seed, &stun]),
             serve(At::Relaying, &relaying, &["--public", "auto"]),
             serve(At::Seedless, &seedless, &[]),
             serve(At::Lan, &lan_server, &[&seed(&lan_server), "--cluster-network-type=PRIVATE"]),
@@ -311,20 +314,26 @@ fn the_real_binary_follows_every_admission_rule() {
 /// `stun/unsolicited`: a stranger meets a node that has sent nothing to it.
 #[test]
 fn an_unsolicited_connection_proves_a_node_open() {
+    check_unsolicited(Server::on_the_internet, &["--node-network-type=PUBLIC"], "declared");
+    // If the node does not declare its type, a dial-back has to prove it reachable first.
+    check_unsolicited(Server::with_two_addresses, &[], "proven");
+}
+
+fn check_unsolicited(serve: fn(&Lab, &Path, &[&str]) -> Server, flags: &[&str], evidence: &str) {
     let Some(mut lab) = lab_or_skip("an_unsolicited_connection_proves_a_node_open") else { return };
     let data = tempfile::tempdir().expect("a directory");
     let [open, home] = [NatKind::Open, NatKind::PortRestricted].map(|kind| lab.node(kind).expect("a host"));
-    // The node does not declare its type, so a dial-back has to prove it reachable first.
-    let server = Server::with_two_addresses(&lab, &data.path().join("data"), &[]);
+    let server = serve(&lab, &data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());
     let start = |host: &Host, name: &str, args: &[&str]| {
         Node::start(host.command(meetpoint()), &url, name, Some(&token), args)
     };
-    let mut node = start(&open, "node", &[]);
-    assert_eq!(node.event("classified")["class"], "PublicReachable");
+    let mut node = start(&open, "node", flags);
+    let first = node.event_where("classified", |event| event["observed"].is_string());
+    assert_eq!(first["class"], "PublicReachable");
     let _stranger = start(&home, "stranger", &["--connect", "node"]);
     let found = node.event("classified");
-    assert_eq!((&found["class"], &found["evidence"]), (&"PublicOpen".into(), &"proven".into()));
+    assert_eq!((&found["class"], &found["evidence"]), (&"PublicOpen".into(), &evidence.into()));
 }
 
 /// `seed/unvouched`: a public server that registers itself as a seed changes nothing before the operator vouches for

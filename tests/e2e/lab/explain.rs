@@ -14,7 +14,8 @@ const CASES: [([NatKind; 2], [&str; 3]); 2] = [
         [NatKind::PortRestricted, NatKind::AddressRestricted],
         [
             "alice is behind a port-restricted NAT",
-            "bob is behind an address-restricted NAT",
+            // Alice confirms the mapping, but one server address cannot measure this filter.
+            "bob is behind a NAT with one mapping for all destinations",
             "they established a direct path ",
         ],
     ),

@@ -1,9 +1,10 @@
 //! `meetpoint netcheck` behind each kind of NAT: its report must match the measurement of the lab's own probe.
 
+use std::path::Path;
 use std::process::Stdio;
 
 use meetpoint_lab::probe::{Dependence, Measurement};
-use meetpoint_lab::{Host, NatKind};
+use meetpoint_lab::{Host, Lab, NatKind};
 use meetpoint_test_support::binary::{Server, meetpoint};
 use meetpoint_test_support::lab::lab_or_skip;
 use serde_json::{Value, json};
@@ -32,6 +33,21 @@ fn expected(kind: NatKind) -> Value {
     json!({ "mapping": mapping, "filtering": filtering, "depth": depth, "class": class, "refused": null })
 }
 
+/// Like [`expected`], without the findings that require a second server address.
+fn expected_with_one_address(kind: NatKind) -> Value {
+    let mut summary = expected(kind);
+    for property in ["mapping", "filtering"] {
+        if summary[property] == "endpoint-independent" || summary[property] == "address-dependent" {
+            summary[property] = Value::Null;
+        }
+    }
+
+    if summary["class"] == "PublicReachable" {
+        summary["class"] = json!(if kind == NatKind::Open { "PublicUndefined" } else { "Private" });
+    }
+    summary
+}
+
 /// The port mapping protocols that this kind of router offers: PCP, NAT-PMP, UPnP.
 fn protocols(kind: NatKind) -> [bool; 3] {
     match kind {
@@ -42,10 +58,20 @@ fn protocols(kind: NatKind) -> [bool; 3] {
 }
 
 #[test]
-fn netcheck_identifies_each_kind_of_nat() {
-    let Some(mut lab) = lab_or_skip("netcheck_identifies_each_kind_of_nat") else { return };
+fn netcheck_reports_only_what_one_address_proves() {
+    let Some(lab) = lab_or_skip("netcheck_reports_only_what_one_address_proves") else { return };
+    check_each_kind(lab, Server::on_the_internet, expected_with_one_address);
+}
+
+#[test]
+fn netcheck_identifies_each_kind_of_nat_with_two_addresses() {
+    let Some(lab) = lab_or_skip("netcheck_identifies_each_kind_of_nat_with_two_addresses") else { return };
+    check_each_kind(lab, Server::with_two_addresses, expected);
+}
+
+fn check_each_kind(mut lab: Lab, serve: fn(&Lab, &Path, &[&str]) -> Server, expected: fn(NatKind) -> Value) {
     let data = tempfile::tempdir().expect("a directory");
-    let server = Server::with_two_addresses(&lab, data.path(), &[]);
+    let server = serve(&lab, data.path(), &[]);
     let token = server.join_token();
     let url = server.url();
     let hosts: Vec<(NatKind, Host)> =

@@ -39,12 +39,19 @@ async fn live_without_the_server(server: &mut Server) -> Result<Duration, Failur
 fn check(kinds: [NatKind; 2]) {
     let Some(mut lab) = lab_or_skip("two_nodes_meet_although_the_server_is_dead") else { return };
     let [first, second] = kinds.map(|kind| lab.node(kind).expect("a host"));
-    let open = lab.node(NatKind::Open).expect("a host");
+    let [open, public] = [(); 2].map(|()| lab.node(NatKind::Open).expect("a host"));
     let data = tempfile::tempdir().expect("a directory");
     let mut server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());
+
+    // Only a node that a dial-back has proven reachable may introduce others. A server with one
+    // address needs another public machine to send that dial-back.
+    let flags = ["--node-network-type", "PUBLIC"];
+    let mut witness = Node::start(public.command(meetpoint()), &url, "witness", Some(&token), &flags);
+    witness.event("classified");
+
     let mut carol = Node::start(open.command(meetpoint()), &url, "carol", Some(&token), &["--echo"]);
-    carol.event("classified");
+    carol.event_where("classified", |event| event["evidence"] == "proven");
     let args = ["--connect", "carol", "--echo"];
     let mut bob = Node::start(second.command(meetpoint()), &url, "bob", Some(&token), &args);
     bob.event("echo");

@@ -119,7 +119,7 @@ impl Network {
             network.private_url = format!("https://{}:8080", network.server.addr());
         } else {
             shell(&public, &format!("ip addr add {INTERNAL_IP}/32 dev wan"));
-            company.connect(public.clone(), INTERNAL_IP.to_owned());
+            company.connect(public, INTERNAL_IP.to_owned());
         }
         if setup == Setup::DualStack {
             lab.enable_ipv6().expect("IPv6");
