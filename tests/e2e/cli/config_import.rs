@@ -220,3 +220,23 @@ async fn the_imported_server_only_serves_turn_where_coturn_did() {
     let offered = credentials.to_string();
     assert!(offered.contains("transport=tcp") && !offered.contains("transport=udp"), "{offered}");
 }
+
+#[test]
+fn a_restriction_in_a_command_line_stops_the_import() {
+    for (line, option) in [
+        ("-L 10.0.0.5", "listening-ip"),
+        ("-aL10.0.0.5", "listening-ip"),
+        ("-n --listening-ip=10.0.0.5", "listening-ip"),
+        ("- \"--no-udp\"", "no-udp"),
+        ("--no-cli --no-tcp", "no-tcp"),
+        ("--no-tcp \\", "no-tcp"),
+    ] {
+        let dir = Scratch::new();
+        let output =
+            import_command(&dir, format!("realm=a\n{line}")).output().expect("the binary should run");
+
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && output.stdout.is_empty(), "{line}");
+        assert!(error.contains("line 2") && error.contains(option), "{line}: {error}");
+    }
+}

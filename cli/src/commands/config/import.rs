@@ -40,6 +40,13 @@ pub(super) fn run(file: &Path) -> Result<(), Failure> {
 
 fn translate(text: &str) -> Result<Import, String> {
     let lines = syntax::parse(text);
+    if let Some((number, option)) = syntax::unreadable_restriction(&lines) {
+        return Err(format!(
+            "line {number} sets {option} using command-line syntax; put that option on a line of its own, \
+             with its long name and without a trailing backslash"
+        ));
+    }
+
     let total = lines.len();
     let mut import = Import::new(lines);
 

@@ -5,6 +5,19 @@
 
 use meetpoint_proto::text::trim;
 
+/// The options that limit who can use the relay, with their short flags.
+const RESTRICTIONS: [(&str, Option<char>); 7] = [
+    ("listening-ip", Some('L')),
+    ("listening-device", Some('d')),
+    ("stun-only", Some('S')),
+    ("no-udp", None),
+    ("no-tcp", None),
+    ("no-tls", None),
+    ("denied-peer-ip", None),
+];
+/// The short flags without a value, which other flags can be attached to.
+const SHORT_SWITCHES: [char; 8] = ['a', 'f', 'n', 'o', 'v', 'z', 'K', 'V'];
+
 /// An option in the file.
 pub(super) struct Line {
     /// The line number, counted from 1.
@@ -19,6 +32,32 @@ pub(super) struct Line {
 pub(super) fn parse(text: &str) -> Vec<Line> {
     let lines = text.lines().flat_map(|line| line.trim_end().split('\r'));
     lines.zip(1..).filter_map(|(line, number)| parse_line(trim(line), number)).collect()
+}
+
+/// Returns the first restriction that is written as a short flag or as part of a command line, as
+/// its line number and long name. Ignoring it would expose the relay.
+pub(super) fn unreadable_restriction(lines: &[Line]) -> Option<(usize, &'static str)> {
+    let restriction = |word: &str| {
+        let flag = word.trim_start_matches(['"', '\'', '[']).strip_prefix('-')?;
+        let long = flag.trim_start_matches('-').split(['=', '"', '\'']).next()?;
+        let short = flag.trim_start_matches(SHORT_SWITCHES).chars().next();
+
+        RESTRICTIONS
+            .into_iter()
+            .find(|(name, letter)| *name == long || (letter.is_some() && *letter == short))
+    };
+
+    lines.iter().find_map(|line| {
+        // A secret may start with a dash.
+        let is_secret = ["static-auth-secret", "cli-password", "pkey-pwd"].contains(&line.key.as_str());
+        let values = line.value.split_whitespace().skip(usize::from(is_secret));
+        let is_continued = line.value.split_whitespace().any(|word| word.starts_with("--") || word == "\\");
+        let own = RESTRICTIONS.into_iter().find(|(name, _)| is_continued && *name == line.key);
+
+        let (name, _) =
+            own.or_else(|| [line.key.as_str()].into_iter().chain(values).find_map(restriction))?;
+        Some((line.number, name))
+    })
 }
 
 fn parse_line(line: &str, number: usize) -> Option<Line> {
