@@ -341,7 +341,7 @@ impl Broker {
                 (_, Err(code)) => {
                     let mut refusal = Refusal::new(code);
                     if let Some(addr) = self.presence(conn).and_then(|presence| presence.mappings().next()) {
-                        refusal = refusal.detail(format!("test packets sent to {addr} did not arrive"));
+                        refusal = refusal.detail(format!("test packets sent to {addr} did not arrive; if it is open, use --node-network-type PUBLIC"));
                     }
                     self.refuse(now, conn, refusal);
                 }

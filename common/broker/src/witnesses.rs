@@ -13,7 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use meetpoint_proto::wire::{ServerMessage, StunServer, TAKES_WITNESSES};
-use meetpoint_proto::{NetworkClass, addr};
+use meetpoint_proto::{Filtering, NetworkClass, addr};
 
 use crate::Broker;
 use crate::api::{ConnId, Output};
@@ -41,7 +41,19 @@ impl Broker {
         else {
             return false;
         };
-        let orders = by_seeds(cluster, conn, run).unwrap_or_else(|| self.by_members(cluster, conn, run));
+        if let Some(orders) = by_seeds(cluster, conn, run) {
+            self.outputs.extend(orders);
+            return true;
+        }
+
+        // A member's own firewall may drop the dial-back, so its silence does not count against a
+        // node that has received unsolicited packets from the server.
+        let orders = self.by_members(cluster, conn, run);
+        let behavior = self.presence(conn).and_then(|presence| presence.behavior);
+        if behavior.is_some_and(|nat| nat.filtering != Some(Filtering::AddressAndPortDependent)) {
+            self.dial_back_inconclusive(conn, nonce);
+        }
+
         let is_sent = !orders.is_empty();
         self.outputs.extend(orders);
         is_sent

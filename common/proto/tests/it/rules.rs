@@ -140,7 +140,7 @@ fn admission(page: &mut String) {
             Admission::Discover(found) if found.must_prove => {
                 let seconds = PROBATION_MS / 1000;
                 format!(
-                    "classified by STUN: {}; rejected unless reachability is proven within {seconds} s",
+                    "classified by STUN: {}; rejected if dial-backs keep failing for {seconds} s",
                     found.answered
                 )
             }

@@ -212,3 +212,16 @@ fn public_cluster_keeps_a_node_that_talks_to_its_only_witness() {
     assert!(world.nodes[node].over.is_none());
     assert_eq!(world.nodes[node].class, Some((NetworkClass::PublicUndefined, Evidence::Observed)));
 }
+
+#[test]
+fn witness_that_cannot_send_does_not_evict_an_open_node() {
+    let mut world = public_cluster();
+    let earlier = add(&mut world, OPEN);
+    let witness = start(&mut world, OPEN, Some(NetworkType::Public));
+    world.block_udp(witness, true);
+    let later = add(&mut world, OPEN);
+
+    run(&mut world, 300);
+
+    assert!([earlier, later].iter().all(|node| world.nodes[*node].over.is_none()));
+}
