@@ -145,6 +145,8 @@ fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &T
     let [is_own, is_peer] =
         [&introduced.own, &introduced.peer].map(|behavior| is_confused(behavior.as_ref()));
     let pairs = nat_pairs(punch, &introduced.candidates);
+    // A peer that has not measured its NAT yet may be sensitive to early packets too.
+    punch.is_peer_first = is_peer || introduced.peer.is_none();
     if !is_peer {
         // The peer takes any sign of this side for a sign that its NAT is open, and checks by a relay do not wait for the start.
         if is_own && start >= punch.introduced + CHECK_DELAY {
@@ -156,7 +158,6 @@ fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &T
         }
         return;
     }
-    punch.is_peer_first = true;
     // The peer was not told of an address that the server has not seen, and so sends nothing there: all packets
     // from it would be early. Once it is seen the server introduces both anew.
     let is_seen = |pair: &CandidatePair| cx.is_observed[usize::from(pair.remote.is_ipv6())];

@@ -35,7 +35,11 @@ impl PathAgent {
         let is_idle = self.is_open() && !self.pairs.is_busy(now);
         let is_idle_direct = is_idle && self.kind() == Some(PathKind::Direct) && !self.uses_data_channel();
 
-        let mut punch = Punch::new(now, introduced.since, start, expires_at);
+        // A ticket that the server issues during an unfinished attempt continues that attempt.
+        let unfinished = self.tickets.values().filter(|punch| !introduced.is_requested && !punch.is_direct());
+        let since = unfinished.map(|punch| punch.since).fold(introduced.since, Instant::min);
+
+        let mut punch = Punch::new(now, since, start, expires_at);
         punch.is_active = introduced.is_active;
         punch.is_path_idle = is_idle;
         punch.is_probe = introduced.is_probe;
