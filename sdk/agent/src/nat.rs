@@ -47,6 +47,9 @@ use observer::{Disposition, Observer};
 /// all.
 const REDISCOVERY_DELAY: Duration = Duration::from_secs(10);
 const MAX_DISCOVERIES: u32 = 4;
+/// The delay between further runs if only the server's alternate port does not respond, because the
+/// operator may open that port at any time.
+const PARTIAL_REDISCOVERY_DELAY: Duration = Duration::from_secs(600);
 /// Age up to which an observation of the node's mapping is new enough when a peer validates its path: both have the
 /// same cause.
 const MAX_OBSERVATION_AGE: Duration = Duration::from_secs(2);
@@ -419,6 +422,8 @@ impl Nat {
             self.discovered(now, &done);
         } else if self.discoveries < MAX_DISCOVERIES {
             self.discover_at = Some(now + REDISCOVERY_DELAY * 2u32.pow(self.discoveries.saturating_sub(1)));
+        } else if done.found().0.is_mapping_assumed() {
+            self.discover_at = Some(now + PARTIAL_REDISCOVERY_DELAY);
         }
     }
 
