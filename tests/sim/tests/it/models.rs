@@ -8,7 +8,8 @@ use meetpoint_lab::probe::{
     Behavior, Dependence, EarlyInbound, Measurement, ObservedAddrs, PORTS_PER_ADDR, classify,
 };
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
-use meetpoint_sim::middlebox::Middlebox;
+use meetpoint_proto::Mapping;
+use meetpoint_sim::middlebox::{Middlebox, MiddleboxKind};
 use meetpoint_sim::nats::Nat;
 use meetpoint_test_support::rng::SeededRng;
 
@@ -20,12 +21,11 @@ struct Bench {
 }
 
 impl Bench {
-    fn new(nat: Nat, seed: u64) -> Self {
-        let kinds = nat.middleboxes();
+    fn new(kinds: &[MiddleboxKind], seed: u64) -> Self {
         let public = |at: usize| if at + 1 == kinds.len() { [20, 0, 10, 1] } else { [100, 64, 0, 2] };
         let middlebox = |(at, kind)| Middlebox::new(kind, public(at).into(), 30_000);
         let middleboxes = kinds.iter().copied().enumerate().map(middlebox).collect();
-        let host = if nat == Nat::Open { [20, 0, 10, 7] } else { [10, 0, 1, 2] };
+        let host = if kinds == [Nat::Open.kind()] { [20, 0, 10, 7] } else { [10, 0, 1, 2] };
         Self { middleboxes, rng: SeededRng::new(seed), host: host.into() }
     }
 
@@ -87,7 +87,11 @@ fn model_nats_behave_like_the_labs() {
         (Nat::BlockOnce, NatKind::SymmetricBlock),
         (Nat::Random, NatKind::SymmetricRandom),
     ];
-    for (model, kind) in pairs {
+    let mut pairs = pairs.map(|(nat, kind)| (nat.middleboxes(), kind)).to_vec();
+    let per_address = MiddleboxKind { mapping: Mapping::AddressDependent, ..Nat::Random.kind() };
+    pairs.push((vec![per_address], NatKind::AddressDependent));
+
+    for (model, kind) in &pairs {
         for seed in 0..20 {
             let measured = Bench::new(model, seed).measure();
             assert_eq!(
