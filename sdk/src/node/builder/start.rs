@@ -224,7 +224,7 @@ impl Builder {
         sources: Sources,
         egress: Arc<Egress>,
     ) -> Result<(Started, Driver), StartError> {
-        let fixed_port = Some(self.bind_addr().port()).filter(|port| *port != 0);
+        let bind_addr = self.bind_addr();
         let name: NodeName = trim(&self.name).parse().map_err(StartError::Name)?;
         let cluster: ClusterName = trim(&self.cluster).parse().map_err(StartError::Cluster)?;
         let own_name = name.to_string();
@@ -238,7 +238,7 @@ impl Builder {
         let sealed = self.expect == Some(ClusterNetwork::Private);
         let of_token = token.as_ref().and_then(JoinToken::fingerprint);
         let pins: Pins = self.fingerprints.iter().copied().chain(of_token).collect();
-        let (mux, stun) = bind(&key, self.bind_addr(), sealed, &egress).map_err(|e| io(&e))?;
+        let (mux, stun) = bind(&key, bind_addr, sealed, &egress).map_err(|e| io(&e))?;
         let allowlist = Arc::new(PeerAllowlist::default());
         let (quic, acceptor) =
             Quic::start(Arc::clone(&mux), &key, Arc::clone(&allowlist), self.quic).map_err(|e| io(&e))?;
@@ -268,8 +268,7 @@ impl Builder {
         let (stage, stages) = watch::channel(Stage::Starting(failures.clone()));
         let cancel = CancellationToken::new();
         let parts = Parts {
-            agent: Agent::with_servers(config, servers.iter().map(|server| server.rank).collect(), seed)
-                .with_fixed_port(fixed_port),
+            agent: new_agent(config, servers, bind_addr, seed),
             mux: Arc::clone(&mux),
             stun,
             allowlist,
@@ -332,6 +331,12 @@ async fn first_heard_of(sources: &mut Sources, insecure_http: bool) -> Option<Se
             return Some(server);
         }
     }
+}
+
+fn new_agent(config: Config, servers: &[Server], bind_addr: SocketAddr, seed: [u8; 32]) -> Agent {
+    let ranks = servers.iter().map(|server| server.rank).collect();
+    let fixed_port = Some(bind_addr.port()).filter(|port| *port != 0);
+    Agent::with_servers(config, ranks, seed).with_fixed_port(fixed_port)
 }
 
 /// Binds the node's sockets. A sealed node (one that requires a private cluster) does not use IPv6,

@@ -139,7 +139,8 @@ impl Family {
     }
 
     /// Substitutes an unconnected TCP socket, which is always ready but can never be read.
-    #[cfg(all(test, target_os = "linux"))]
+    #[cfg(test)]
+    #[cfg(target_os = "linux")]
     pub(super) fn invalidate(&self) {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         socket.set_nonblocking(true).unwrap();

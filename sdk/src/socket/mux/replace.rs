@@ -66,7 +66,8 @@ impl Mux {
     }
 
     /// Swaps the last socket for one whose reads fail with `ENOTCONN`, as they do on iOS.
-    #[cfg(all(test, target_os = "linux"))]
+    #[cfg(test)]
+    #[cfg(target_os = "linux")]
     pub(crate) fn invalidate(&self) {
         self.families().last().unwrap().invalidate();
         self.waiters.reader.wake();
