@@ -464,6 +464,7 @@ paths:
                     tcp: 3478
                     tls: 5349
                     udp: 3478
+                    udp_alt: 3479
                 uptimeMs: 1189622
                 version: 0.1.0
         '401':
@@ -4892,6 +4893,7 @@ paths:
                     filtering: address-dependent
                     long_polling: false
                     mapping: endpoint-independent
+                    mapping_assumed: false
                     nat_depth:
                       at_most: 1
                       proven: true
@@ -5059,6 +5061,7 @@ paths:
                   filtering: address-dependent
                   long_polling: false
                   mapping: endpoint-independent
+                  mapping_assumed: false
                   nat_depth:
                     at_most: 1
                     proven: true
@@ -5227,6 +5230,7 @@ paths:
                   filtering: address-dependent
                   long_polling: false
                   mapping: endpoint-independent
+                  mapping_assumed: false
                   nat_depth:
                     at_most: 1
                     proven: true
@@ -5362,6 +5366,7 @@ paths:
                   filtering: address-dependent
                   long_polling: false
                   mapping: endpoint-independent
+                  mapping_assumed: false
                   nat_depth:
                     at_most: 1
                     proven: true
@@ -5740,6 +5745,7 @@ paths:
                     filtering: address-and-port-dependent
                     id: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
                     mapping: endpoint-independent
+                    mapping_assumed: false
                     offered:
                     - srflx
                     said: direct
@@ -5747,6 +5753,7 @@ paths:
                     filtering: endpoint-independent
                     id: akqyeq324vxmgisowuiv6rdo4irjy6s76s3maft2jhgghcp72fgq
                     mapping: endpoint-independent
+                    mapping_assumed: false
                     offered:
                     - srflx
                     said: direct
@@ -5755,12 +5762,14 @@ paths:
                   filtering: address-and-port-dependent
                   id: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
                   mapping: endpoint-independent
+                  mapping_assumed: false
                   name: alice
                   present: true
                 - class: Private
                   filtering: endpoint-independent
                   id: akqyeq324vxmgisowuiv6rdo4irjy6s76s3maft2jhgghcp72fgq
                   mapping: endpoint-independent
+                  mapping_assumed: false
                   name: bob
                   present: true
                 text: alice is behind a port-restricted NAT; bob is behind a full-cone NAT; they established a direct path 90 s ago (in 84 ms)
@@ -10734,6 +10743,7 @@ paths:
                   tcp: 3478
                   tls: 5349
                   udp: 3478
+                  udp_alt: 3479
                 uptime_ms: 1189622
                 version: 0.1.0
                 warnings:
@@ -13736,6 +13746,7 @@ components:
       - id
       - name
       - present
+      - mapping_assumed
       properties:
         class:
           type:
@@ -13756,6 +13767,9 @@ components:
           - string
           - 'null'
           description: The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
+        mapping_assumed:
+          type: boolean
+          description: Whether the mapping is assumed to be endpoint-independent. If so, `mapping` is null.
         name:
           type: string
           description: The node's name.
@@ -13775,6 +13789,7 @@ components:
       description: The state of one node at the time of an introduction.
       required:
       - id
+      - mapping_assumed
       - offered
       properties:
         class:
@@ -13795,6 +13810,9 @@ components:
           - string
           - 'null'
           description: The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
+        mapping_assumed:
+          type: boolean
+          description: Whether the mapping is assumed to be endpoint-independent. If so, `mapping` is null.
         offered:
           type: array
           items:
@@ -14147,6 +14165,7 @@ components:
       - session
       - source
       - observed
+      - mapping_assumed
       - udp_blocked
       - long_polling
       - offers
@@ -14172,6 +14191,9 @@ components:
           - string
           - 'null'
           description: The mapping behavior (RFC 4787) of the node's NAT, as measured by the node.
+        mapping_assumed:
+          type: boolean
+          description: Whether the mapping is assumed to be endpoint-independent. If so, `mapping` is null.
         nat_depth:
           oneOf:
           - $ref: '#/components/schemas/Depth'
@@ -15792,6 +15814,13 @@ components:
           format: int32
           description: The UDP port.
           example: 3478
+          minimum: 0
+        udp_alt:
+          type:
+          - integer
+          - 'null'
+          format: int32
+          description: The alternate UDP port, which nodes need to detect their NAT type.
           minimum: 0
     SyncView:
       type: object

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use meetpoint::{Fingerprint, OpenError, ServerUrl, examine_server, nat_behavior, open_stream, port_mapping};
 use meetpoint_io::proxy::Variables;
+use meetpoint_proto::addr::is_public;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{JoinToken, NatBehavior};
 use serde_json::Value;
@@ -33,6 +34,8 @@ use stun::BindingResponse;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The STUN port of a server whose status does not name it.
 const DEFAULT_PORT: u16 = 3478;
+/// The alternate STUN port of such a server.
+const DEFAULT_ALT_PORT: u16 = 3479;
 /// The port of STUN over TLS of such a server.
 const DEFAULT_TLS_PORT: u16 = 5349;
 /// A global address, to find out whether this machine has a route to the IPv6 internet. Nothing is sent.
@@ -96,9 +99,10 @@ async fn ask_servers(login: &Login) -> Result<(Vec<ServerProbe>, Option<NatBehav
             url.parse().map_err(|error| Failure::usage(format!("invalid --rendezvous {url}: {error}")))?;
         asked.push(ask(url, &server, login).await?);
     }
-    let behavior = match asked.iter().find_map(|asked| asked.seen) {
-        Some((server, answer)) => {
-            nat_behavior(stun_server(server, &answer)).await.map_err(Failure::failed)?
+
+    let behavior = match asked.iter_mut().find_map(|asked| Some((asked.seen?, &mut asked.findings))) {
+        Some(((primary, response), findings)) => {
+            nat_behavior(stun_server(primary, &response, findings).await).await.map_err(Failure::failed)?
         }
         None => None,
     };
@@ -236,16 +240,47 @@ async fn by_stream(url: &str, pin: Option<Fingerprint>) -> Reached {
     let server: ServerUrl = url.parse().map_err(|error: meetpoint::UrlError| error.to_string())?;
     let pin = pin.filter(|_| url.starts_with("https"));
     let stream = timeout(CONNECT_TIMEOUT, open_stream(&server, pin, true)).await;
-    let stream = stream.map_err(|_| "no response".to_owned())?.map_err(|error| error.to_string())?;
+    let stream = stream.map_err(|_| "no response".to_owned())?.map_err(|error| match error {
+        OpenError::PinMismatch { .. } => {
+            "not tested: the certificate is not the server's, which is normal for a remote seed".to_owned()
+        }
+        error => error.to_string(),
+    })?;
     stun::by_stream(stream).await.map(|answer| answer.rtt).map_err(|error| error.to_string())
 }
 
-/// The server's primary and alternate addresses. The latter is its OTHER-ADDRESS (RFC 5780, section 7.4).
-fn stun_server(primary: SocketAddr, answer: &BindingResponse) -> StunServer {
+/// Returns the addresses to measure the NAT with, and records what prevents a measurement.
+async fn stun_server(
+    primary: SocketAddr,
+    response: &BindingResponse,
+    findings: &mut ServerFindings,
+) -> StunServer {
+    let mapped = response.mapped.ip();
+    if is_public(primary.ip()) && !is_public(mapped) && local_ip(primary).ok() != Some(mapped) {
+        findings.obstacles.push(format!(
+            "the server sees this machine as {mapped}; unless both are behind the same router, a proxy in \
+             front of the server is rewriting source addresses, which prevents direct paths"
+        ));
+    }
+
+    // Only a server with two addresses sends OTHER-ADDRESS (RFC 5780, section 6).
+    let listed = findings.status.as_ref().ok().and_then(|status| status["stun"]["udp_alt"].as_u64());
+    let listed = listed.and_then(|port| u16::try_from(port).ok());
+    let port = response.other.map(|other| other.port()).or(listed).unwrap_or(DEFAULT_ALT_PORT);
+
+    let to = SocketAddr::new(primary.ip(), port);
+    let responds = stun::by_udp(to, 0).await.is_ok();
+    if !responds {
+        findings.obstacles.push(format!(
+            "no UDP response from {to}; to let nodes detect their NAT type, allow this port through the \
+             firewalls at both ends"
+        ));
+    }
+
     StunServer {
         primary,
-        alternate: answer.other.map(|other| other.ip()).filter(|ip| *ip != primary.ip()),
-        alternate_port: answer.other.map(|other| other.port()).filter(|port| *port != primary.port()),
+        alternate: response.other.map(|other| other.ip()).filter(|ip| *ip != primary.ip()),
+        alternate_port: (responds && to != primary).then_some(port),
     }
 }
 

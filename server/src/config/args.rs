@@ -173,8 +173,8 @@ pub struct ListenArgs {
     pub metrics: Option<SocketAddr>,
     /// UDP address to listen on for STUN.
     ///
-    /// You can specify up to two addresses per address family. With two, nodes can discover their
-    /// NAT behavior and the server can verify that a node is reachable (RFC 5780). The two
+    /// You can specify up to two addresses per address family. With two, nodes can fully measure
+    /// their NAT behavior and the server can verify that a node is reachable (RFC 5780). The two
     /// addresses must use the same port and cannot be wildcard addresses.
     ///
     /// As with --http, the IPv6 wildcard address also covers IPv4, unless you specify an IPv4

@@ -229,6 +229,9 @@ impl Findings {
                 None if self.udp_blocked() == Some(true) => nat(self.known()).to_owned(),
                 None if self.any_answer() => "unknown (no response over UDP)".to_owned(),
                 None => "unknown (no server responded)".to_owned(),
+                Some(behavior) if behavior.mapping.is_none() && !behavior.is_mapping_assumed() => {
+                    "could not be measured".to_owned()
+                }
                 Some(behavior) => format!("{} ({})", nat(self.behavior), mapping_and_filtering(behavior)),
             },
         );

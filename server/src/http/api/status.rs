@@ -54,6 +54,8 @@ pub(crate) struct StunPorts {
     /// The UDP port.
     #[schema(example = 3478)]
     pub(crate) udp: u16,
+    /// The alternate UDP port, which nodes need to detect their NAT type.
+    pub(crate) udp_alt: Option<u16>,
     /// The TCP port, if enabled.
     pub(crate) tcp: Option<u16>,
     /// The TLS port, if enabled.
@@ -64,8 +66,10 @@ impl StunPorts {
     /// The first port of each kind.
     pub(crate) fn of(addrs: &ListenAddrs) -> Self {
         let first = |addrs: &[SocketAddr]| addrs.first().map(SocketAddr::port);
-        let udp = addrs.stun_servers(None).first().map_or(0, |stun| stun.primary.port());
-        Self { udp, tcp: first(&addrs.tcp), tls: first(&addrs.tls) }
+        let stun = addrs.stun_servers(None).first().copied();
+        let udp = stun.map_or(0, |stun| stun.primary.port());
+        let udp_alt = stun.and_then(|stun| stun.alternate_port);
+        Self { udp, udp_alt, tcp: first(&addrs.tcp), tls: first(&addrs.tls) }
     }
 }
 

@@ -39,7 +39,10 @@ const COMMON_FLAGS: [(&str, &str); 7] = [
         "Set the server's public hostname or IP address. This makes the cluster public, with STUN and \
          the relay enabled.",
     ),
-    ("stun", "Choose the STUN addresses. With two addresses, the server can verify that nodes are reachable."),
+    (
+        "stun",
+        "Choose the STUN addresses. With two addresses, the server can verify that nodes are reachable.",
+    ),
     (
         "http",
         "Change the listen address for the control channel, REST API and dashboard (port 8080 by default).",
