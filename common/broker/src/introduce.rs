@@ -41,13 +41,14 @@ pub(crate) enum Cause {
     /// introduction.
     NewInformation,
     /// An early inbound packet has probably moved this node's mapping, so its port must be guessed.
-    MovedPort(NodeId),
+    /// Unless `is_last` is set, the other node is suspected next.
+    MovedPort { node: NodeId, is_last: bool },
 }
 
 impl Cause {
     /// Returns the NAT behavior that the introduction attributes to `node`.
     fn behavior_of(self, node: &Presence) -> Option<NatBehavior> {
-        if self == Self::MovedPort(node.node) {
+        if matches!(self, Self::MovedPort { node: moved, .. } if moved == node.node) {
             node.behavior.map(NatBehavior::with_moved_port)
         } else {
             node.behavior
@@ -120,9 +121,9 @@ impl Broker {
             nodes: [requester.node, target.node],
             direct_after: None,
             is_nat_unknown: requester.behavior.is_none() || target.behavior.is_none(),
-            unmeasured_side: [requester, target].iter().position(|node| node.behavior.is_none()),
+            moved: if let Cause::MovedPort { node, .. } = cause { Some(node) } else { None },
             is_target_passive: !target_active,
-            retry_from: (!matches!(cause, Cause::MovedPort(_))).then_some(now),
+            retry_from: (!matches!(cause, Cause::MovedPort { is_last: true, .. })).then_some(now),
         };
 
         self.watch_introduced(now, requester_conn, record.nodes[1], for_requester.permit.as_deref());

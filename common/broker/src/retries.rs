@@ -6,7 +6,7 @@
 //!   drops them. In the retry, both nodes send checks.
 //! * A check has reached a NAT before the node behind it sent its own, and the NAT has reacted by
 //!   moving the mapping. This is a race that the nodes cannot avoid before they know their NATs. In
-//!   the retry, the peer guesses the port.
+//!   the retry, the peer guesses the port. If both NATs behave like this, each gets one retry.
 
 use std::time::{Duration, Instant};
 
@@ -21,6 +21,8 @@ use crate::state::{Presence, Timer};
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The round trips that the introduction, the checks and the report may take.
 const RETRY_ROUND_TRIPS: u32 = 4;
+/// The additional time that an attempt needs to send one round of port guesses.
+const GUESSING_TIME: Duration = Duration::from_secs(2);
 /// How long a declaration is not tested again after a failure, since each test delays a connection.
 const DECLARATION_BACKOFF: Duration = Duration::from_secs(60 * 60);
 
@@ -64,12 +66,13 @@ impl Broker {
             return target.is_declared_public().then_some((at, Cause::NewInformation));
         }
 
-        // If either NAT may be the cause, suspect the node that did not know that it had to send
-        // first. Otherwise, the random ticket ID varies the choice between attempts.
-        let mut sides = [(requester, target), (target, requester)];
-        sides.rotate_left(record.unmeasured_side.unwrap_or(usize::from(ticket.as_bytes()[0] % 2)));
-        let (moved, _) = sides.into_iter().find(|(node, peer)| may_have_moved(node, peer))?;
-        Some((at, Cause::MovedPort(moved.node)))
+        let mut sides = [(requester, target), (target, requester)].into_iter();
+        let (moved, _) =
+            sides.find(|(node, peer)| record.moved != Some(node.node) && may_have_moved(node, peer))?;
+
+        let is_last = record.moved.is_some();
+        let at = if is_last { at + GUESSING_TIME } else { at };
+        Some((at, Cause::MovedPort { node: moved.node, is_last }))
     }
 }
 

@@ -141,8 +141,8 @@ pub(crate) struct Ticket {
     pub(crate) direct_after: Option<Duration>,
     /// The NAT behavior of one side was not known.
     pub(crate) is_nat_unknown: bool,
-    /// The index in `nodes` of the first side that had not measured its NAT at the start.
-    pub(crate) unmeasured_side: Option<usize>,
+    /// The node that is suspected of having a moved mapping, if this ticket is such a retry.
+    pub(crate) moved: Option<NodeId>,
     /// Whether the target waits for the requester's checks.
     pub(crate) is_target_passive: bool,
     /// When the attempt began, or `None` if it must not be retried with another strategy.

@@ -468,7 +468,10 @@ impl Agent {
                 }
                 nat::NatEvent::Unblocked => self.feed_paths(now, || path::Input::NewNetwork),
                 nat::NatEvent::Rebound => self.on_nat_rebinding(now),
-                nat::NatEvent::Mapping(mapping) => self.on_mapping_discovered(now, mapping),
+                nat::NatEvent::Mapping(mapping) => {
+                    self.on_mapping_discovered(now, mapping);
+                    self.send_candidates();
+                }
                 nat::NatEvent::Behavior(behavior) if self.control.is_member() => {
                     self.env.send(ClientMessage::Behavior { behavior });
                     self.env.event(Event::Behavior(behavior));

@@ -228,7 +228,8 @@ pub(crate) enum Output {
     /// confirmed the mapping after `since`.
     Observe { since: Option<Instant> },
     /// The peer or its relay has seen the main socket at this address.
-    Observed(Observation),
+    /// `is_new` is set for the first response on a pair.
+    Observed { seen: Observation, is_new: bool },
     /// The path may need an allocation.
     Allocate,
     /// The value of [`PathAgent::needs_stream`] has changed.

@@ -1,6 +1,7 @@
 //! Port guessing closes its sockets, also if the server dies meanwhile. With the real binary.
 
 use std::fs;
+use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
 use meetpoint_lab::{Host, NatKind};
@@ -166,4 +167,27 @@ fn a_manually_forwarded_port_gives_a_direct_path() {
     let mut caller = start(&server, &caller, "caller", &["--connect", "nas"]);
     assert_eq!(caller.event("path")["kind"], "direct");
     caller.event("echo");
+}
+
+/// After one early packet, Linux uses another port for all of the socket's later flows.
+#[test]
+fn a_moved_mapping_does_not_lock_out_later_peers() {
+    let Some(mut lab) = lab_or_skip("a_moved_mapping_does_not_lock_out_later_peers") else { return };
+    let [home, open, phone] = [NatKind::PortRestrictedEarlyInbound, NatKind::Open, NatKind::SymmetricRandom]
+        .map(|kind| lab.node(kind).expect("a host"));
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
+    let mut hub = start(&server, &home, "hub", &["--port", "41000", "--echo"]);
+    hub.event("behavior");
+
+    let send_early = || UdpSocket::bind("0.0.0.0:42000")?.send_to(b"early", (home.public_addr(), 41_000));
+    open.run_in(send_early).expect("the namespace").expect("the packet is sent");
+    let mut first = start(&server, &open, "first", &["--port", "42000", "--connect", "hub"]);
+    let path = first.event("path");
+    assert!(!path["remote"].as_str().expect("an address").ends_with(":41000"), "{path}");
+    first.event("echo");
+
+    let mut second = start(&server, &phone, "second", &["--settle", "--connect", "hub"]);
+    assert_eq!(second.event("path")["kind"], "direct");
+    second.event("echo");
 }

@@ -376,7 +376,11 @@ impl Agent {
         }
         let Some(reach) = self.network.reach() else { return };
 
-        let mapped = if reach.private_only { Vec::new() } else { self.nat.forwarded().collect() };
+        let mapped = if reach.private_only {
+            Vec::new()
+        } else {
+            self.nat.forwarded().chain(self.nat.moved_mapping()).collect()
+        };
         let candidates = [self.host_candidates(), self.relays.candidates(), mapped];
         if self.reported_candidates.as_ref() != Some(&candidates) {
             let [host, relay, mapped] = candidates.clone();

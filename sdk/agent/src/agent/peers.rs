@@ -427,7 +427,12 @@ impl Agent {
                 }
                 self.on_path_suspect(now, peer);
             }
-            PathOutput::Observed(observation) => self.nat.compare_with_server(now, observation),
+            PathOutput::Observed { seen, is_new } => {
+                self.nat.compare_with_server(now, seen);
+                if is_new && self.nat.record_new_flow(seen.mapped) {
+                    self.send_candidates();
+                }
+            }
             PathOutput::Allocate => self.ensure_relay(now),
             PathOutput::StreamDemand => self.replace_relays(now),
             PathOutput::RelayDemand => self.ensure_chosen_relays(now, peer),

@@ -256,6 +256,7 @@ impl PathAgent {
             self.send_probe(now, cx, pair);
         }
 
+        let is_new = !self.pairs.is_valid(pair);
         let change = self.pairs.on_response(now, &confirmation, now.saturating_duration_since(since));
         if self.pairs.is_valid(pair) {
             self.keys.set_proven(sent.ticket);
@@ -273,7 +274,7 @@ impl PathAgent {
         if pair.base == Base::Main
             && let Some(mapped) = response.mapped()
         {
-            self.push(Output::Observed(Observation { observer: pair.remote.ip(), mapped }));
+            self.push(Output::Observed { seen: Observation { observer: pair.remote.ip(), mapped }, is_new });
         }
         self.push(Output::Reached);
 

@@ -129,6 +129,13 @@ impl Guesses {
         Some(guesses)
     }
 
+    /// Makes a schedule that targets a single port send to `port` as well.
+    pub(super) fn with_second_port(self, port: u16) -> Self {
+        let first_port = self.first_port.min(port);
+        let step = self.first_port.abs_diff(port);
+        Self { first_port, step, ports: 2, total: self.total * 2, ..self }
+    }
+
     /// Restricts the guesses to the first ports of the window, which may have fewer than asked for.
     fn among(self, setting: &Setting<'_>, most: u16) -> Option<Self> {
         let mut window = setting.window?;

@@ -103,7 +103,19 @@ impl PathAgent {
         // A window counts on the very address that was observed.
         let window = introduced.window.filter(|window| window.ip == observed.ip());
         let setting = Setting { own, peer, window, observed };
-        let guesses = Guesses::new(punch.plan, &setting, start, cx.rng);
+        let mut guesses = Guesses::new(punch.plan, &setting, start, cx.rng);
+
+        // After an early packet, the peer may send its guesses from another port than the observed
+        // one. It advertises that port as its last mapped candidate.
+        let mut mapped =
+            introduced.candidates.iter().filter(|candidate| candidate.kind == CandidateKind::Mapped);
+        if matches!(punch.plan, Plan::Spread { .. })
+            && is_confused(Some(peer))
+            && let Some(moved) = mapped.rfind(|candidate| candidate.addr.ip() == observed.ip())
+        {
+            guesses = guesses.map(|guesses| guesses.with_second_port(moved.addr.port()));
+        }
+
         punch.queued_guesses = guesses.map(|guesses| (punch.introduced, guesses));
     }
 
@@ -119,14 +131,24 @@ impl PathAgent {
             return;
         };
 
-        if let Some((peer, _)) = cx.budget.sockets.guessing() {
-            // With these plans, the peer's packets leave its NAT open, so a late start still works.
-            if peer != self.peer && matches!(punch.plan, Plan::Guess { .. } | Plan::Spread { .. }) {
-                punch.queued_guesses = Some((now + GUESS_QUEUE_INTERVAL, guesses));
+        let plan = punch.plan;
+        match cx.budget.sockets.guessing() {
+            None => {}
+            Some((peer, _)) if peer != self.peer => {
+                // With these plans, the peer's packets leave its NAT open, so a late start works.
+                if matches!(plan, Plan::Guess { .. } | Plan::Spread { .. }) {
+                    punch.queued_guesses = Some((now + GUESS_QUEUE_INTERVAL, guesses));
+                }
+                return;
             }
-            return;
+            // Another ticket for the same peer only gives way to a different plan.
+            Some((_, other)) => match self.tickets.get_mut(&other) {
+                Some(other) if other.plan != plan && !other.is_direct() => other.stop_guessing(),
+                _ => return,
+            },
         }
 
+        let Some(punch) = self.tickets.get_mut(&ticket) else { return };
         let count = guesses.sockets();
         let first = cx.budget.sockets.begin(self.peer, ticket, count);
         guesses.set_first_socket(first);

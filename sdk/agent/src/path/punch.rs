@@ -218,7 +218,8 @@ impl Punch {
         self.stop_guessing();
     }
 
-    fn stop_guessing(&mut self) {
+    /// Cancels the remaining port guesses.
+    pub(super) fn stop_guessing(&mut self) {
         self.queued_guesses = None;
         if let Some(guesses) = &mut self.guesses {
             guesses.stop();

@@ -136,16 +136,20 @@ fn node_that_dials_before_it_knows_its_nat_recovers_from_early_packets() {
         Conditions { one_way: [Duration::ZERO; 2], jitter: Duration::from_millis(10), ..CONDITIONS };
     let mut recoveries = 0;
 
-    for seed in 0..40 {
+    for seed in 0..60 {
         let mut world = World::new(seed, ServerLocation::Internet, conditions);
-        let home = add(&mut world, if seed % 2 == 0 { HOME } else { Nat::EarlyInbound.kind() });
+        let home = match seed % 3 {
+            0 => add(&mut world, HOME),
+            1 => add(&mut world, Nat::EarlyInbound.kind()),
+            _ => start(&mut world, Nat::EarlyInbound.kind(), None),
+        };
         let node = start(&mut world, Nat::EarlyInbound.kind(), None);
 
         assert!(connects_directly(&mut world, node, home), "seed {seed}");
         recoveries += usize::from(world.nodes[home].agent.counters().guesses_sent > 0);
     }
 
-    assert!((1..40).contains(&recoveries), "{recoveries}");
+    assert!((1..60).contains(&recoveries), "{recoveries}");
 }
 
 #[test]
