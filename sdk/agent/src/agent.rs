@@ -429,6 +429,9 @@ impl Agent {
 
     /// Updates the timers.
     fn settle(&mut self, now: Instant) {
+        if self.tickets.has_active() {
+            self.nat.query_new_flow(&mut self.env, now);
+        }
         self.nat.review_assumption(&mut self.env, &self.network, now);
         self.drain_nat(now);
         self.survey_relays(now);
@@ -624,6 +627,11 @@ impl Agent {
                     server.kind == ClusterNetwork::Public && server.revision >= TAKES_ONE_ADDRESS
                 });
                 self.nat.dialled_back(env, now, source.ip(), &datagram, reports_inconclusive);
+            }
+            (Socket::Main, Class::Success) if self.nat.is_new_flow_response(&datagram) => {
+                if datagram.mapped().is_some_and(|mapped| self.nat.record_new_flow(mapped)) {
+                    self.send_candidates();
+                }
             }
             (Socket::Main, Class::Success | Class::Error) => {
                 if !self.nat.heard(env, network, now, source, &datagram) {

@@ -6,6 +6,7 @@
 //! * [`discovery`] runs the RFC 5780 tests from separate sockets, and [`allocator`] uses the
 //!   responses to infer how the NAT allocates ports.
 //! * [`observations`] checks the assumptions that discovery makes if the server has one address.
+//! * [`moved_mapping`] finds the port that new flows use after an early inbound packet.
 //! * [`lifetime`] measures how long the NAT keeps an idle mapping. [`crate::keepalive`] derives the
 //!   keepalive interval from the result.
 //! * [`crate::route`] estimates the number of NATs.
@@ -18,6 +19,7 @@ mod dial_back;
 pub(crate) mod discovery;
 mod failover;
 mod lifetime;
+mod moved_mapping;
 mod observations;
 mod observer;
 
@@ -40,6 +42,7 @@ use discovery::Discovery;
 pub(crate) use failover::Endpoint;
 use failover::Failover;
 use lifetime::{Lifetime, can_forget};
+use moved_mapping::NewFlows;
 use observations::Observations;
 use observer::{Disposition, Observer};
 
@@ -104,6 +107,7 @@ pub(crate) struct Nat {
     lifetime: Option<Lifetime>,
     behavior: Option<NatBehavior>,
     observations: Observations,
+    new_flows: NewFlows,
     /// The local port that the user has chosen, and may have forwarded on the router.
     pub(crate) fixed_port: Option<u16>,
     /// Ports that the router has mapped to the main socket.
@@ -280,6 +284,7 @@ impl Nat {
         self.discoveries = 0;
         self.behavior = None;
         self.observations = Observations::default();
+        self.new_flows = NewFlows::default();
         env.keepalive.reset();
         env.double_nat = None;
         env.route.forget();

@@ -138,7 +138,7 @@ impl World {
             Socket::Probe => (is_server || is_own) && node.probe.is_some() && !is_inside,
             Socket::Stream(_) | Socket::Carrier(_) | Socket::DataChannel(_) => !is_inside,
             Socket::Main if is_relayed(to) => node.may_send.contains(&to) && !is_inside,
-            Socket::Main if to == nearby || is_seed => !is_inside,
+            Socket::Main if to == nearby || to == (SERVER[0], STUN_PORTS[1]).into() || is_seed => !is_inside,
             Socket::Main if is_server => primaries.contains(&to) && !is_inside,
             Socket::Extra(number) if is_server || !node.extras.contains_key(&number) => false,
             Socket::Main | Socket::Extra(_) => {

@@ -23,8 +23,6 @@ use crate::stun::Observation;
 pub(super) struct Observations {
     has_agreement: bool,
     conflict: Option<Conflict>,
-    /// The mapping of the main socket's most recent flow, if it differs from the observed one.
-    newest_flow: Option<SocketAddr>,
     /// The mapping behavior that the node currently derives from the evidence.
     pub(super) verdict: Option<Mapping>,
 }
@@ -48,25 +46,6 @@ impl Nat {
         if !self.forwarded().any(|forwarded| forwarded == other.mapped) {
             self.compare(now, [server, other]);
         }
-    }
-
-    /// Records the mapping of a flow that the main socket has just started. Returns whether
-    /// [`Self::moved_mapping`] has changed.
-    pub(crate) fn record_new_flow(&mut self, mapped: SocketAddr) -> bool {
-        let before = self.moved_mapping();
-        if let Some(observed) = self.mapping(false).filter(|observed| observed.ip() == mapped.ip()) {
-            self.observations.newest_flow = (mapped != observed).then_some(mapped);
-        }
-
-        self.moved_mapping() != before
-    }
-
-    /// Returns the mapping that an early packet has caused, if new flows still use it.
-    ///
-    /// Linux gives a new flow the port of the socket's most recent one. A single early packet
-    /// therefore affects all later peers, while the server keeps seeing the original port.
-    pub(crate) fn moved_mapping(&self) -> Option<SocketAddr> {
-        if self.behavior?.early_inbound == Some(true) { self.observations.newest_flow } else { None }
     }
 
     /// Compares two observations of the same socket.

@@ -25,6 +25,9 @@ const OPENER_DELAY: Duration = Duration::from_millis(10);
 const GUESSING_TIME: Duration = Duration::from_millis(1_800);
 /// How long a ticket that can't succeed lasts: behaviours are claims, and a few checks cost little.
 const HOPELESS_TICKET_LIFETIME: Duration = Duration::from_millis(800);
+/// How long a ticket keeps its extra sockets if another one is waiting. This covers the peer's
+/// first round of guesses.
+const SPREAD_TURN: Duration = Duration::from_secs(3);
 /// How often a ticket checks whether its turn to guess ports has come.
 const GUESS_QUEUE_INTERVAL: Duration = Duration::from_millis(50);
 /// The private addresses beyond a router that are checked. They may belong to other machines here, and a peer names its best ones first.
@@ -134,6 +137,7 @@ impl PathAgent {
         let plan = punch.plan;
         match cx.budget.sockets.guessing() {
             None => {}
+            Some(_) if cx.budget.sockets.turn_ends_at.is_some_and(|end| end <= now) => {}
             Some((peer, _)) if peer != self.peer => {
                 // With these plans, the peer's packets leave its NAT open, so a late start works.
                 if matches!(plan, Plan::Guess { .. } | Plan::Spread { .. }) {
@@ -151,6 +155,8 @@ impl PathAgent {
         let Some(punch) = self.tickets.get_mut(&ticket) else { return };
         let count = guesses.sockets();
         let first = cx.budget.sockets.begin(self.peer, ticket, count);
+        let spreads_from = guesses.deadline().filter(|_| matches!(plan, Plan::Spread { .. }));
+        cx.budget.sockets.turn_ends_at = spreads_from.map(|start| start.max(now) + SPREAD_TURN);
         guesses.set_first_socket(first);
         punch.guess(guesses);
         self.push(Output::OpenSockets { first, count, ipv6: false });

@@ -24,6 +24,8 @@ const MAX_FAILED_PEERS: usize = 1_024;
 #[derive(Debug, Default)]
 pub(crate) struct Sockets {
     guessing: Option<(NodeId, TicketId)>,
+    /// The time from which another ticket may take over, although the current one is unfinished.
+    pub(super) turn_ends_at: Option<Instant>,
     open: SmallSet<u16>,
     /// Until then the peer may show which socket it selects.
     stay_open: Option<Instant>,

@@ -229,3 +229,14 @@ fn witness_that_cannot_send_does_not_evict_an_open_node() {
 
     assert!([earlier, later].iter().all(|node| world.nodes[*node].over.is_none()));
 }
+
+#[test]
+fn unreachable_peer_does_not_keep_others_from_guessing() {
+    let mut world = world();
+    let [phone, blocked, home] = [Nat::Random.kind(), HOME, HOME].map(|kind| add(&mut world, kind));
+    world.block_udp(blocked, true);
+
+    dial(&mut world, phone, blocked);
+
+    assert!(connects_directly(&mut world, phone, home));
+}

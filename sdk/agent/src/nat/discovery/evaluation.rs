@@ -1,5 +1,7 @@
 //! Derives a NAT's behavior from the test results of one socket.
 
+use std::net::SocketAddr;
+
 use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior, addr};
 
 use super::{Discovery, Outcome, Test};
@@ -47,6 +49,13 @@ impl Discovery {
         // A single pair of equal ports may be a coincidence, which is not rare in a small block.
         let may_be_coincidence = !preserves_port && (has_one_address || is_early);
         (found, usize::from(is_ambiguous) + usize::from(may_be_coincidence))
+    }
+
+    /// Returns the server's alternate port if early packets probably move this NAT's mappings.
+    pub(crate) fn alternate_port_if_early(&self) -> Option<SocketAddr> {
+        let is_likely =
+            self.found.early_inbound == Some(true) && self.found.allocator == Some(Allocator::Preserving);
+        if is_likely { self.target(Test::ToOtherPort) } else { None }
     }
 
     pub(super) fn filtering(&self) -> Option<Filtering> {
