@@ -131,7 +131,7 @@ impl World {
         let is_fine = match socket {
             _ if to.ip() == SERVER[1] && self.cluster.stun[0].alternate.is_none() => false,
             Socket::Survey => {
-                (is_seed || primaries.contains(&to) || node.may_send.contains(&to))
+                (is_seed || to == nearby || primaries.contains(&to) || node.may_send.contains(&to))
                     && node.survey.is_some()
                     && !is_inside
             }

@@ -24,9 +24,9 @@ const CONFIRMATIONS: u8 = 8;
 const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay before a silent server is tested again. It doubles after each test.
 const RETEST_DELAY: Duration = Duration::from_secs(10);
-/// The maximum number of tests while a server stays silent. They span 21 minutes, after which a
+/// The maximum number of tests while a server stays silent. They span 11 minutes, after which a
 /// network that blocks UDP sees no additional traffic.
-const MAX_TESTS: u32 = 8;
+const MAX_TESTS: u32 = 7;
 /// The minimum times between consecutive replacements, which are also the quiet periods. The first
 /// three outlast the common NAT timeouts of 30 s, 2 minutes and 5 minutes.
 const HOLD_OFFS_S: [u64; 5] = [60, 150, 330, 900, 3_600];

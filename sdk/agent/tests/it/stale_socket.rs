@@ -107,7 +107,7 @@ fn a_fixed_port_stays_quiet_until_its_entry_has_expired() {
 #[test]
 fn blocked_udp_causes_no_replacement_and_only_a_few_tests() {
     let mut rig = joined();
-    for expected in [8, 0] {
+    for expected in [7, 0] {
         let mut tests = 0;
         let replacements = run(&mut rig, 30 * MINUTE, |socket, _| {
             tests += usize::from(socket == Socket::Survey);

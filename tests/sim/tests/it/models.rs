@@ -9,7 +9,7 @@ use meetpoint_lab::probe::{
 };
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
 use meetpoint_proto::Mapping;
-use meetpoint_sim::middlebox::{Middlebox, MiddleboxKind};
+use meetpoint_sim::middlebox::{Middlebox, MiddleboxKind, Ports};
 use meetpoint_sim::nats::Nat;
 use meetpoint_test_support::rng::SeededRng;
 
@@ -88,7 +88,9 @@ fn model_nats_behave_like_the_labs() {
         (Nat::Random, NatKind::SymmetricRandom),
     ];
     let mut pairs = pairs.map(|(nat, kind)| (nat.middleboxes(), kind)).to_vec();
-    let per_address = MiddleboxKind { mapping: Mapping::AddressDependent, ..Nat::Random.kind() };
+    // The probe only sees two ports here. As in the lab, they are far enough apart to look random.
+    let ports = Ports::Sequential(16_384);
+    let per_address = MiddleboxKind { mapping: Mapping::AddressDependent, ports, ..Nat::Random.kind() };
     pairs.push((vec![per_address], NatKind::AddressDependent));
 
     for (model, kind) in &pairs {
