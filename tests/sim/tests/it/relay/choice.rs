@@ -396,7 +396,8 @@ fn a_node_that_returns_in_another_region_soon_gets_its_best_relay() {
     world.move_middlebox(0, 9);
     world.move_node(0, 0, [10, 0, 1, 3].into());
     let pause = talk(&mut world, 5);
-    assert!(pause < Duration::from_millis(1_500), "{pause:?}");
+    // This includes a random delay of up to a second before the node reconnects.
+    assert!(pause < Duration::from_millis(1_700), "{pause:?}");
     ends_at(&mut world, 1, Some(1));
 }
 
