@@ -180,8 +180,8 @@ impl Harness {
 
     fn note(&mut self, socket: Socket, to: SocketAddr) {
         let is_fine = socket == Socket::Main && [SERVER, PEER].map(rig::addr).contains(&to);
-        // The discovery of the NAT's behaviour asks the same server, from a socket of its own.
-        let is_probe = socket == Socket::Probe && to.ip() == rig::addr(SERVER).ip();
+        // NAT discovery and the test for a stale socket query the same server from other sockets.
+        let is_probe = matches!(socket, Socket::Probe | Socket::Survey) && to.ip() == rig::addr(SERVER).ip();
         assert!(is_fine || is_probe, "{socket:?} sends to {to}");
         self.sent += 1;
     }
