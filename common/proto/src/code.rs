@@ -195,7 +195,7 @@ codes! {
     /// The node received no STUN response, or its reachability could not be verified in time.
     Unreachable = "unreachable",
         "the node received no STUN response, or it failed the reachability test of a PUBLIC cluster; allow UDP \
-         traffic to the server's STUN port, and in a PUBLIC cluster also inbound UDP to the node's `--port`; \
+         traffic to the server's STUN port, and in a PUBLIC cluster also inbound UDP to the node's port; \
          in other clusters, the operator can enable relaying for nodes without UDP (`admit-relayed` and \
          `relay-ip`)";
     /// The node's configured address does not match the address that the server sees.
