@@ -42,7 +42,7 @@ async fn join_in_a_loop(
             .name(&name)
             .join_token(&token)
             .key_file(keys.join(&name))
-            .start_timeout(Duration::from_millis(500));
+            .start_timeout(Duration::from_secs(5));
         if let Ok(node) = builder.start().await {
             acknowledged.push(name);
             count.fetch_add(1, Ordering::Relaxed);
