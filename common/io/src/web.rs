@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use wasm_bindgen::prelude::*;
 use web_sys::{Event, EventTarget};
 
-pub use event_loop::{enter, is_turn_pending, run_now, runtime, wake};
+pub use event_loop::{enter, run_now, runtime, wake};
 pub use local::{Local, local};
 pub use websocket::{Message, WebSocket};
 

@@ -9,7 +9,6 @@ use wasm_bindgen::prelude::*;
 use crate::session::{self, Response};
 
 mod console;
-pub mod warm_up;
 
 /// Implements `Session` in `ts/bridge.ts`.
 #[wasm_bindgen]

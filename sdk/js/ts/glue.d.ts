@@ -2,12 +2,7 @@
 
 import type * as bridge from "./bridge.js";
 
-export default function instantiate(options: {
-  module_or_path: WebAssembly.Module;
-}): Promise<WebAssembly.Exports>;
-
-export function isBusy(): boolean;
-export function warmUp(): void;
+export default function instantiate(options: { module_or_path: WebAssembly.Module }): Promise<unknown>;
 
 export const Session: new (
   notify: bridge.Notify,

@@ -2,7 +2,7 @@
 
 import { Bridge } from "./bridge.js";
 import { MeetpointError } from "./errors.js";
-import instantiate, { Session, isBusy, warmUp } from "./glue.js";
+import instantiate, { Session } from "./glue.js";
 import type { LoadOptions, Loaded } from "./load.js";
 import { takePreconnected } from "./preconnect.js";
 
@@ -10,33 +10,8 @@ type Source = NonNullable<LoadOptions["wasm"]>;
 
 /** @internal */
 export async function loadWasm(source: Source, log?: string): Promise<Loaded> {
-  const exports = await instantiate({ module_or_path: await compile(source) });
-  if (typeof globalThis.scheduler?.postTask === "function") void precompile(exports);
-
+  await instantiate({ module_or_path: await compile(source) });
   return { backend: "wasm", bridge: new Bridge((notify) => new Session(notify, takePreconnected, log)) };
-}
-
-/** Compiles functions in advance while the page is idle. See bindgen/src/precompile.rs. */
-async function precompile(exports: WebAssembly.Exports): Promise<void> {
-  await idle();
-  warmUp();
-  // The browser also initializes Web Streams on their first use.
-  new ReadableStream().getReader();
-  new WritableStream().getWriter();
-
-  for (let index = 0; ; index++) {
-    const batch = exports[`precompile${index}`];
-    if (typeof batch !== "function") return;
-
-    await idle();
-    batch();
-  }
-}
-
-async function idle(): Promise<void> {
-  // The message that starts the module's tasks can take longer to arrive than a background task.
-  do await scheduler.postTask(() => {}, { priority: "background" });
-  while (isBusy());
 }
 
 async function compile(source: Source): Promise<WebAssembly.Module> {

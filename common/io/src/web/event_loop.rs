@@ -60,12 +60,6 @@ pub fn wake() {
     EVENT_LOOP.with(EventLoop::wake);
 }
 
-/// Returns whether a turn has been requested, and is waiting in the host's queue.
-#[must_use]
-pub fn is_turn_pending() -> bool {
-    EVENT_LOOP.with(|event_loop| event_loop.is_requested.get())
-}
-
 /// Calls a function in the context of the runtime, and requests a turn.
 pub fn enter<T>(call: impl FnOnce() -> T) -> T {
     let _context = RUNTIME.enter();

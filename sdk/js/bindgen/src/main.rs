@@ -2,8 +2,6 @@
 //!
 //! This replaces the wasm-bindgen CLI, whose version would have to match `Cargo.lock` exactly.
 
-mod precompile;
-
 use std::env;
 use std::error::Error;
 
@@ -15,16 +13,14 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: meetpoint-js-bindgen MODULE DIRECTORY".into());
     };
 
-    let mut output = Bindgen::new()
+    Bindgen::new()
         .input_path(module)
         .out_name("glue")
         .web(true)?
         .omit_default_module_path(true)
+        .demangle(false)
         .remove_name_section(true)
         .remove_producers_section(true)
-        .generate_output()?;
-
-    precompile::add_exports(output.wasm_mut())?;
-    output.emit(directory)?;
+        .generate(directory)?;
     Ok(())
 }
