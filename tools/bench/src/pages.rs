@@ -19,6 +19,8 @@ use rig::Rig;
 
 const CLEAN: Line = Line::clean(20, 50);
 const LOSSY: Line = Line { lost_permille: 10, ..CLEAN };
+/// The second line of [`Case::Start`]. A much longer delay would trigger retransmissions.
+const DISTANT: Line = Line::clean(CLEAN.mbit_per_s, 100);
 
 /// The arguments of `meetpoint-bench pages`.
 #[derive(Debug, Args)]
@@ -46,7 +48,7 @@ pub struct PagesArgs {
 pub enum Case {
     /// The size of the WebAssembly module.
     Size,
-    /// The round trips from `join` to the first response, and then until the path is direct.
+    /// Round trips and CPU time from `join` to the first response, and the time to a direct path.
     Start,
     /// A download and an upload at 20 Mbit/s and 50 ms.
     Clean,
@@ -79,7 +81,10 @@ pub fn run(args: &PagesArgs) -> Result<(), HarnessError> {
         };
         let (name, rounds) = match case {
             Case::Size => ("meetpoint.wasm", vec![size()?]),
-            Case::Start => (args.browser().name(), repeat(start)?),
+            Case::Start => {
+                let rounds = (0..args.rounds).map(|round| start(args, round));
+                (args.browser().name(), rounds.collect::<Result<Vec<_>, _>>()?)
+            }
             Case::Clean => (args.browser().name(), repeat(clean)?),
             Case::Loss => (args.browser().name(), repeat(loss)?),
             Case::Node => ("download", repeat(node)?),
@@ -100,28 +105,48 @@ fn size() -> Result<Vec<Figure>, HarnessError> {
     ])
 }
 
-fn start(rig: &Rig<'_>) -> Result<Vec<Figure>, HarnessError> {
-    let _switch = rig.limit(&rig.home, CLEAN)?;
+/// The elapsed times that `start` in `page.mjs` returns.
+struct Startup {
+    load_ms: f64,
+    response_ms: f64,
+    direct_ms: f64,
+}
+
+/// Separates round trips from CPU time by measuring on two lines that differ in their delay.
+fn start(args: &PagesArgs, round: usize) -> Result<Vec<Figure>, HarnessError> {
+    let [first, second] = join_twice(&Rig::new(args, round)?, CLEAN)?;
+    let [_, distant] = join_twice(&Rig::new(args, round)?, DISTANT)?;
+
+    // A first join would distort the count, because a longer delay hides more of its compilation.
+    let rtt_ms = |line: Line| 1e3 * line.round_trip.as_secs_f64();
+    let round_trips = (distant.response_ms - second.response_ms) / (rtt_ms(DISTANT) - rtt_ms(CLEAN));
+    let network_ms = round_trips * rtt_ms(CLEAN);
+
+    Ok(vec![
+        figure("loading the module, ms", first.load_ms, 0),
+        figure("first response, ms", first.response_ms, 0),
+        figure("protocol round trips", round_trips, 1),
+        figure("CPU time, ms", first.response_ms - network_ms, 0),
+        figure("then until direct, ms", first.direct_ms, 0),
+        figure("second join, CPU time, ms", second.response_ms - network_ms, 0),
+        figure("second join, until direct, ms", second.direct_ms, 0),
+    ])
+}
+
+/// Joins twice in a new browser, which compiles the functions that it needs during the first join.
+fn join_twice(rig: &Rig<'_>, line: Line) -> Result<[Startup; 2], HarnessError> {
+    let _switch = rig.limit(&rig.home, line)?;
     let _peer = rig.start_peer();
     let page = rig.open(&rig.home);
 
     let measure = || {
         let times = page.eval(&format!("start({})", rig.options()));
         page.eval("leave()");
-        [0, 1, 2].map(|index| times[index].as_f64().expect("a number"))
-    };
-    let [load_ms, response_ms, direct_ms] = measure();
-    // By now, the browser has compiled the functions that a join needs.
-    let [_, warm_response_ms, warm_direct_ms] = measure();
 
-    let round_trip_ms = 1e3 * CLEAN.round_trip.as_secs_f64();
-    Ok(vec![
-        figure("loading the module, ms", load_ms, 0),
-        figure("round trips to the first response", response_ms / round_trip_ms, 1),
-        figure("further round trips until direct", direct_ms / round_trip_ms, 1),
-        figure("second join, first response", warm_response_ms / round_trip_ms, 1),
-        figure("second join, direct", warm_direct_ms / round_trip_ms, 1),
-    ])
+        let time = |index: usize| times[index].as_f64().expect("a number");
+        Startup { load_ms: time(0), response_ms: time(1), direct_ms: time(2) }
+    };
+    Ok([measure(), measure()])
 }
 
 fn clean(rig: &Rig<'_>) -> Result<Vec<Figure>, HarnessError> {
