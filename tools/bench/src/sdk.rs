@@ -24,6 +24,11 @@ use tokio::time::{sleep, timeout};
 use super::{HarnessError, run_command};
 use meetpoint_test_support::harness::meter::Meter;
 
+/// The size of the stripped program on x86-64 Linux. Update it after an intended change.
+const RECORDED_KIB: u64 = 8506;
+/// This tolerates ordinary changes, but detects a large new dependency.
+const MAX_GROWTH_PERCENT: u64 = 10;
+
 /// What `--small` adds to Cargo's release profile.
 const SMALL_PROFILE: &str = "lto = true\nopt-level = \"s\"\ncodegen-units = 1\n";
 
@@ -59,7 +64,8 @@ pub struct SdkArgs {
     /// Optimise for size: LTO, opt-level "s" and one codegen unit.
     #[arg(long)]
     pub small: bool,
-    /// Fail if the stripped program with default features is larger than this.
+    /// Fail if the stripped program with default features is larger than this. The default is 10%
+    /// more than the recorded size.
     #[arg(long, value_name = "KIB")]
     pub max_kib: Option<u64>,
     /// Also measure memory and threads at rest, with this `meetpoint` program as the server on loopback.
@@ -127,11 +133,20 @@ pub fn run(args: &SdkArgs) -> Result<(), HarnessError> {
         row("of that anonymous, KiB", |at_rest| (at_rest.anonymous_bytes / 1024).to_string());
         row("threads at rest", |at_rest| at_rest.threads.to_string());
     }
-    let kib = default.size / 1024;
-    match args.max_kib {
-        Some(max) if kib > max => {
-            Err(HarnessError::Unexpected(format!("the program has {kib} KiB; the limit is {max} KiB")))
-        }
+    if !args.small {
+        println!("| recorded size, KiB | {RECORDED_KIB} | |");
+    }
+
+    check_size(default.size / 1024, args.max_kib).map_err(HarnessError::Unexpected)
+}
+
+fn check_size(kib: u64, max_kib: Option<u64>) -> Result<(), String> {
+    match max_kib {
+        Some(max) if kib > max => Err(format!("the program has {kib} KiB; the limit is {max} KiB")),
+        None if 100 * kib > (100 + MAX_GROWTH_PERCENT) * RECORDED_KIB => Err(format!(
+            "the program grew by more than {MAX_GROWTH_PERCENT}%, from {RECORDED_KIB} to {kib} KiB; \
+             if that is intended, update RECORDED_KIB in tools/bench/src/sdk.rs"
+        )),
         _ => Ok(()),
     }
 }
@@ -204,4 +219,19 @@ fn children() -> Result<Duration, HarnessError> {
     let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(HarnessError::os("the processors' clock"))?;
     let micros = usage.user_time().num_microseconds() + usage.system_time().num_microseconds();
     Ok(Duration::from_micros(micros.unsigned_abs()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{RECORDED_KIB, check_size};
+
+    #[test]
+    fn growth_above_ten_percent_fails_unless_a_limit_is_given() {
+        let allowed = RECORDED_KIB + RECORDED_KIB / 10;
+        assert!(check_size(allowed, None).is_ok());
+        assert!(check_size(allowed + 1, None).is_err());
+
+        assert!(check_size(allowed + 1, Some(allowed + 1)).is_ok());
+        assert!(check_size(RECORDED_KIB, Some(RECORDED_KIB - 1)).is_err());
+    }
 }
