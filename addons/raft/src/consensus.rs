@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use meetpoint_io::file::sync_folder;
@@ -32,8 +33,8 @@ use crate::{ID, LOG_FILE, REJOIN_AT, RETRY_INTERVAL, Replication, duplicate_id};
 
 /// The interval of the leader's heartbeats, which do not wait for any disk.
 const HEARTBEAT_INTERVAL_MS: u64 = 100;
-/// The minimum and the maximum time without a heartbeat before an election.
-pub(crate) const ELECTION_TIMEOUT_MS: (u64, u64) = (400, 800);
+/// The minimum time without a heartbeat before an election. The maximum is twice as long.
+pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
 /// The number of entries between two snapshots, and of those kept behind a snapshot for servers that were away briefly.
 const ENTRIES_PER_SNAPSHOT: u64 = 20_000;
 const ENTRIES_KEPT_BEHIND_SNAPSHOT: u64 = 5_000;
@@ -117,20 +118,35 @@ impl Consensus {
         registry: Arc<dyn Registry>,
         tasks: Tasks,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_with_election_timeout(settings, registry, tasks, None)
+    }
+
+    /// Like [`Self::start`], but lets tests override the minimum election timeout. All servers must
+    /// use the same value. A sole voter and the target of a leadership transfer do not wait for it.
+    #[doc(hidden)]
+    pub fn start_with_election_timeout(
+        settings: Settings,
+        registry: Arc<dyn Registry>,
+        tasks: Tasks,
+        election_timeout: Option<Duration>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
         // Without the box, openraft's generic code would be compiled in the caller's crate.
-        Box::pin(Self::start_unboxed(settings, registry, tasks))
+        Box::pin(Self::start_unboxed(settings, registry, tasks, election_timeout.unwrap_or(ELECTION_TIMEOUT)))
     }
 
     async fn start_unboxed(
         settings: Settings,
         registry: Arc<dyn Registry>,
         tasks: Tasks,
+        election_timeout: Duration,
     ) -> Result<Self, StartError> {
         let credentials = Credentials::new(&settings.secret, registry.schema())?;
-        let (id, machine, network) =
+        let (id, machine, mut network) =
             open(&settings, credentials, registry).await.map_err(StartError::Data)?;
+        network.followers.min_lease = election_timeout;
+
         let enable_elect = !machine.log.is_rejoining().await?;
-        let config = openraft::Config { enable_elect, ..raft_config() };
+        let config = openraft::Config { enable_elect, ..raft_config(election_timeout) };
         let registry =
             Participant::start(id, config, network.clone(), Machine::Registry(machine.clone())).await?;
         let registry = Arc::new(registry);
@@ -357,11 +373,12 @@ async fn own_id(log: &Log) -> io::Result<u64> {
     Ok(id)
 }
 
-pub(crate) fn raft_config() -> openraft::Config {
+pub(crate) fn raft_config(election_timeout: Duration) -> openraft::Config {
+    let election_ms = election_timeout.as_millis() as u64;
     openraft::Config {
         heartbeat_interval: HEARTBEAT_INTERVAL_MS,
-        election_timeout_min: ELECTION_TIMEOUT_MS.0,
-        election_timeout_max: ELECTION_TIMEOUT_MS.1,
+        election_timeout_min: election_ms,
+        election_timeout_max: 2 * election_ms,
         enable_pre_vote: Some(true),
         snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(ENTRIES_PER_SNAPSHOT),
         max_in_snapshot_log_to_keep: ENTRIES_KEPT_BEHIND_SNAPSHOT,

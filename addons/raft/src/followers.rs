@@ -19,7 +19,12 @@ const MAX_LAG: Duration = Duration::from_secs(5);
 
 /// This server's observations of the others. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Followers(Arc<Mutex<HashMap<u64, Follower>>>);
+pub(crate) struct Followers {
+    all: Arc<Mutex<HashMap<u64, Follower>>>,
+    /// Extends [`LEADER_LEASE`] if the election timeout is longer, so that a leader does not step
+    /// down before the others could replace it. Set it before cloning.
+    pub(crate) min_lease: Duration,
+}
 
 #[derive(Debug, Clone, Default)]
 struct Follower {
@@ -39,7 +44,7 @@ struct Follower {
 
 impl Followers {
     pub(crate) fn note(&self, server: u64, asked: Instant) {
-        let mut all = self.0.lock();
+        let mut all = self.all.lock();
         let follower = all.entry(server).or_default();
         // Heartbeats overtake long requests.
         follower.asked = follower.asked.max(Some(asked));
@@ -47,47 +52,47 @@ impl Followers {
 
     /// Records that a server has all entries that were committed at this time.
     pub(crate) fn note_current(&self, server: u64, at: Instant) {
-        let mut all = self.0.lock();
+        let mut all = self.all.lock();
         let follower = all.entry(server).or_default();
         follower.current_at = follower.current_at.max(Some(at));
     }
 
     /// Records that a server lacks entries which it was assumed to have.
     pub(crate) fn note_conflict(&self, server: u64) {
-        self.0.lock().entry(server).or_default().current_at = None;
+        self.all.lock().entry(server).or_default().current_at = None;
     }
 
     /// Whether a server responds and is at most [`MAX_LAG`] behind.
     pub(crate) fn keeps_up(&self, server: u64) -> bool {
-        let current_at = self.0.lock().get(&server).and_then(|follower| follower.current_at);
+        let current_at = self.all.lock().get(&server).and_then(|follower| follower.current_at);
         self.answers(server) && current_at.is_some_and(|at| at.elapsed() < MAX_LAG)
     }
 
     /// Records that a server was reached, and the start of its process in milliseconds since 1970.
     pub(crate) fn note_start(&self, server: u64, started_ms: i64) {
-        let mut all = self.0.lock();
+        let mut all = self.all.lock();
         let follower = all.entry(server).or_default();
         (follower.started_ms, follower.failure) = (Some(started_ms), None);
     }
 
     pub(crate) fn note_failure(&self, server: u64, failure: String) {
-        self.0.lock().entry(server).or_default().failure = Some(failure);
+        self.all.lock().entry(server).or_default().failure = Some(failure);
     }
 
     pub(crate) fn note_progress(&self, server: u64) {
-        self.0.lock().entry(server).or_default().progressed = Some(Instant::now());
+        self.all.lock().entry(server).or_default().progressed = Some(Instant::now());
     }
 
     /// Records the outcome of sending entries or a snapshot.
     pub(crate) fn note_stored<T>(&self, server: u64, outcome: &std::io::Result<T>) {
-        let mut all = self.0.lock();
+        let mut all = self.all.lock();
         let follower = all.entry(server).or_default();
         follower.progressed = outcome.is_ok().then(Instant::now).or(follower.progressed);
         follower.refusal = outcome.as_ref().err().map(ToString::to_string);
     }
 
     pub(crate) fn has_progressed(&self, server: u64, within: Duration) -> bool {
-        self.0
+        self.all
             .lock()
             .get(&server)
             .and_then(|follower| follower.progressed)
@@ -96,7 +101,7 @@ impl Followers {
 
     /// The names of the servers that have not stored what they were sent last, with the reasons.
     pub(crate) fn refusals(&self, now: &Metrics) -> BTreeMap<String, String> {
-        let all = self.0.lock();
+        let all = self.all.lock();
         let servers = now.membership_config.nodes();
         servers
             .filter_map(|(id, address)| Some((address.name.clone(), all.get(id)?.refusal.clone()?)))
@@ -104,13 +109,13 @@ impl Followers {
     }
 
     pub(crate) fn started_ms(&self, server: u64) -> Option<i64> {
-        self.0.lock().get(&server)?.started_ms
+        self.all.lock().get(&server)?.started_ms
     }
 
     /// Whether a server, with or without a vote, has answered this one lately.
     pub(crate) fn answers(&self, server: u64) -> bool {
-        let asked = self.0.lock().get(&server).and_then(|follower| follower.asked);
-        asked.is_some_and(|asked| asked.elapsed() < LEADER_LEASE)
+        let asked = self.all.lock().get(&server).and_then(|follower| follower.asked);
+        asked.is_some_and(|asked| asked.elapsed() < LEADER_LEASE.max(self.min_lease))
     }
 
     /// Logs which servers do not answer this one while it leads, and why.
@@ -126,7 +131,7 @@ impl Followers {
                         info!(name, addr, "server is responding again");
                     }
                 } else if silent.insert(*id) {
-                    let failure = self.0.lock().get(id).and_then(|follower| follower.failure.clone());
+                    let failure = self.all.lock().get(id).and_then(|follower| follower.failure.clone());
                     let reason = failure.unwrap_or_else(|| "request timed out".to_owned());
                     warn!(name, addr, reason, "server is not responding");
                 }

@@ -91,6 +91,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::consensus::{ELECTION_TIMEOUT, raft_config};
     use crate::handle::until;
     use crate::log::Log;
     use crate::machine::Machine;
@@ -106,12 +107,8 @@ mod tests {
         let log = Log::open(&dir.path().join(LOG_FILE)).await.expect("a log");
         let machine = StateMachine::new(log.clone(), testing::registry(dir.path()), dir.path());
         let network = testing::network(machine.registry.clone(), log);
-        let started = Participant::start(
-            1,
-            crate::consensus::raft_config(),
-            network,
-            Machine::Registry(machine.clone()),
-        );
+        let started =
+            Participant::start(1, raft_config(ELECTION_TIMEOUT), network, Machine::Registry(machine.clone()));
         let raft = started.await.expect("a server").raft;
         let proposer = Proposer::new(raft.clone(), machine.handover.clone());
         let proposer = proposer.expect("the leading side");

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::DropGuard;
 
-use crate::consensus::ELECTION_TIMEOUT_MS;
+use crate::consensus::ELECTION_TIMEOUT;
 use crate::handle::state;
 use crate::log::Log;
 use crate::loss::Loss;
@@ -156,7 +156,7 @@ async fn a_rejoining_founder_does_not_elect_itself_before_it_has_caught_up() {
     let rejoin = async {
         let alone = Members::from(BTreeMap::from([(OWN, Address::default())]));
         append(None, EntryOf::<Types>::new_membership(first, alone)).await;
-        sleep(Duration::from_millis(4 * ELECTION_TIMEOUT_MS.1)).await;
+        sleep(8 * ELECTION_TIMEOUT).await;
         assert_eq!(state(&server.raft).current_leader, Some(OTHER));
 
         append(Some(first), EntryOf::<Types>::new_blank(applied_by_leader)).await;
@@ -217,6 +217,26 @@ async fn the_end_of_the_consensus_is_noticed_without_a_change_of_the_leader() {
     let waits = timeout(TEST_TIMEOUT, crate::handle::until_leader(&server.raft, |_| false));
     let (waited, ()) = tokio::join!(waits, server.shutdown());
     assert!(waited.unwrap().is_err());
+}
+
+/// Tests rely on this to start quickly with a long election timeout.
+#[tokio::test]
+async fn a_sole_voter_does_not_wait_for_the_election_timeout() {
+    let dir = tempfile::tempdir().unwrap();
+
+    for start in ["first start", "restart"] {
+        let tasks = Tasks::default();
+        let _abort = tasks.abort_on_drop();
+        let registry = testing::registry(dir.path());
+        let long = Some(2 * TEST_TIMEOUT);
+        let server = Consensus::start_with_election_timeout(settings(dir.path()), registry, tasks, long)
+            .await
+            .unwrap();
+
+        server.join().await;
+        timeout(TEST_TIMEOUT, server.leadership_gained()).await.expect(start);
+        server.shutdown().await;
+    }
 }
 
 /// A server that was restored from a backup has founded its service too, and may have run for weeks

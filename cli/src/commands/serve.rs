@@ -48,8 +48,10 @@ async fn start(config: ServeConfig, log: LogFormat) -> Result<Started, Failure> 
     match config.raft.clone() {
         #[cfg(feature = "replication")]
         Some(settings) => {
-            let server =
-                meetpoint_server::RaftServer::start(config, settings).await.map_err(Failure::not_started)?;
+            let timeout = election_timeout()?;
+            let server = meetpoint_server::RaftServer::start_with_election_timeout(config, settings, timeout)
+                .await
+                .map_err(Failure::not_started)?;
             let restart = server.restart_requested();
             let printing = printed::print_fingerprints(server.joined(), server.controls().clone());
 
@@ -80,6 +82,17 @@ async fn start(config: ServeConfig, log: LogFormat) -> Result<Started, Failure> 
             Ok(Started { notes, ..started })
         }
     }
+}
+
+/// Reads the election timeout that the end-to-end tests set. This is not a supported setting.
+#[cfg(feature = "replication")]
+fn election_timeout() -> Result<Option<Duration>, Failure> {
+    const VARIABLE: &str = "MEETPOINT_TEST_ELECTION_MS";
+
+    let Ok(value) = std::env::var(VARIABLE) else { return Ok(None) };
+    let invalid = |_| Failure::usage(format!("{VARIABLE}={value}: expected a number of milliseconds"));
+    let timeout_ms = value.parse::<u32>().map_err(invalid)?;
+    Ok(Some(Duration::from_millis(timeout_ms.into())))
 }
 
 /// Waits until the server's fingerprint differs from `known`.

@@ -41,6 +41,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
@@ -120,10 +121,24 @@ impl RaftServer {
         config: ServeConfig,
         settings: RaftSettings,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Self::start_unboxed(config, settings).boxed()
+        Self::start_with_election_timeout(config, settings, None)
     }
 
-    async fn start_unboxed(mut config: ServeConfig, settings: RaftSettings) -> Result<Self, StartError> {
+    /// Like [`Self::start`], but lets tests override the minimum election timeout.
+    #[doc(hidden)]
+    pub fn start_with_election_timeout(
+        config: ServeConfig,
+        settings: RaftSettings,
+        timeout: Option<Duration>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_unboxed(config, settings, timeout).boxed()
+    }
+
+    async fn start_unboxed(
+        mut config: ServeConfig,
+        settings: RaftSettings,
+        timeout: Option<Duration>,
+    ) -> Result<Self, StartError> {
         let addr = settings.addr;
         let (http, missing) = bind_http_of(&config)?;
         config.http = http.local_addr()?;
@@ -139,7 +154,9 @@ impl RaftServer {
         let registry = Arc::new(RegistryFile::new(&config.data));
         let stores = Stores::new(&config.data);
         let settings = consensus_settings(&config, settings, addr, &stores)?;
-        let consensus = match Consensus::start(settings, registry.clone(), tasks.clone()).await {
+        let starting =
+            Consensus::start_with_election_timeout(settings, registry.clone(), tasks.clone(), timeout);
+        let consensus = match starting.await {
             Ok(consensus) => consensus,
             Err(meetpoint_raft::StartError::Data(source)) => return Err(unusable_data(&config.data, source)),
             Err(meetpoint_raft::StartError::Other(error)) => return Err(error.into()),

@@ -10,8 +10,8 @@ const PREFIX: &str = "MEETPOINT_";
 /// The variables of message handlers, examples, install scripts and compose files.
 const OF_OTHER_PROGRAMS: [&str; 6] = ["FROM", "URL", "INSTALL_DIR", "CONTAINER", "IMAGE", "STOP_GRACE"];
 /// The variables of the project's test scripts.
-const OF_DEVELOPMENT: [&str; 8] =
-    ["BINARY", "DOC", "FUZZ_RUNS", "LAB", "PYTHON", "SKIPPED", "SYSTEMS", "UPDATE"];
+const OF_DEVELOPMENT: [&str; 9] =
+    ["BINARY", "DOC", "FUZZ_RUNS", "LAB", "PYTHON", "SKIPPED", "SYSTEMS", "TEST_ELECTION_MS", "UPDATE"];
 
 /// The warning about a variable, unless it is in `known` or belongs to another program. The value may be a secret and is left out.
 pub(super) fn warning(name: &str, value: &str, known: &[&OsStr]) -> Option<String> {
