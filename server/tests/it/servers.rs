@@ -14,6 +14,7 @@ use std::time::Duration;
 use meetpoint_proto::ClusterSecret;
 use meetpoint_server::{RaftServer, RaftSettings, SeedTiming};
 use meetpoint_test_support::address::free_address;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, sleep};
@@ -24,8 +25,8 @@ use crate::node::Node;
 use crate::pages::{ORIGIN, assert_rejected, join_early};
 use crate::running::config;
 
-/// Timeout for any step of a test: longer than the server ever takes.
-const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+/// No test here waits for an election, so a busy machine should not cause one.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 struct Member {
     data: PathBuf,
@@ -62,7 +63,9 @@ impl Member {
         let stop = self.stop.clone();
         std::thread::spawn(move || {
             Runtime::new().unwrap().block_on(async {
-                RaftServer::start(config, settings).await.unwrap().run(stop).await.unwrap();
+                let server =
+                    RaftServer::start_with_election_timeout(config, settings, Some(ELECTION_TIMEOUT));
+                server.await.unwrap().run(stop).await.unwrap();
             });
         })
     }

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use super::browser::make_calls;
 use super::engine::Engine;
 use crate::common::deployment_files::{Launch, by_unit, by_variables, documents, hosts, pods};
+use crate::common::election::ElectionTimeout;
 use crate::lab::acme::{Authority, OWN_NAME, lab_with};
 
 /// The time allowed for a call to connect on an overloaded machine.
@@ -161,7 +162,7 @@ fn start_replicated(machines: &[Host], ips: &[String], plans: Vec<Launch>, direc
 
     let start = |(mut plan, machine): (Launch, &Host)| {
         plan.relocate(&hosts, ips, directory);
-        let mut command = without_proxy(machine.command(meetpoint()));
+        let mut command = ElectionTimeout::Long.apply(without_proxy(machine.command(meetpoint())));
         command.env("MEETPOINT_DATA", directory.join(machine.addr().to_string()));
         Process::spawn("server", command.args(plan.args).envs(plan.env)).expect("it starts")
     };

@@ -12,16 +12,24 @@ use meetpoint_test_support::networks::Site;
 use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
 
 use super::relay_quota::Deployment;
+use crate::common::election::ElectionTimeout;
 
 mod slow_line;
 
 /// Starts one of the servers with the settings of `docker/server.env`. The first one becomes the
 /// leader. It is the only seed, so that nodes stay with the follower that a test assigns to them.
-fn serve(host: &Host, ip: &str, data: &Path, more: &[&str]) -> Server {
-    serve_with_relay(host, ip, ip, data, more)
+fn serve(election: ElectionTimeout, host: &Host, ip: &str, data: &Path, more: &[&str]) -> Server {
+    serve_with_relay(election, host, ip, ip, data, more)
 }
 
-fn serve_with_relay(host: &Host, ip: &str, relay_ip: &str, data: &Path, more: &[&str]) -> Server {
+fn serve_with_relay(
+    election: ElectionTimeout,
+    host: &Host,
+    ip: &str,
+    relay_ip: &str,
+    data: &Path,
+    more: &[&str],
+) -> Server {
     let secret = data.with_extension("secret");
     std::fs::write(&secret, "a phrase that all servers share").expect("a file");
     let (stun, raft, seed) =
@@ -29,18 +37,18 @@ fn serve_with_relay(host: &Host, ip: &str, relay_ip: &str, data: &Path, more: &[
     let args = ["--stun", &stun, "--relay-ip", relay_ip, "--admit-relayed", "--seed", &seed];
     let secret = secret.to_str().expect("a path");
     let args = [&args[..], &["--raft-addr", &raft, "--secret-file", secret], more].concat();
-    let server = Server::start(host.command(meetpoint()), data, &args);
+    let server = Server::start(election.apply(host.command(meetpoint())), data, &args);
     Server { http: format!("{ip}:8080").parse().expect("an address"), ..server }
 }
 
-fn start(lab: &mut Lab, data: &Path) -> [Server; 3] {
+fn start(election: ElectionTimeout, lab: &mut Lab, data: &Path) -> [Server; 3] {
     let first_ip = SERVER_ADDRS[0].to_string();
-    let first = serve(lab.server(), &first_ip, &data.join("0"), &[]);
+    let first = serve(election, lab.server(), &first_ip, &data.join("0"), &[]);
     let join = format!("{first_ip}:8081");
     let others = [1, 2].map(|number: u8| {
         let host = lab.node(NatKind::Open).expect("a host");
         let ip = host.addr().to_string();
-        let server = serve(&host, &ip, &data.join(number.to_string()), &["--join", &join]);
+        let server = serve(election, &host, &ip, &data.join(number.to_string()), &["--join", &join]);
         server.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
         server
     });
@@ -54,7 +62,7 @@ fn start(lab: &mut Lab, data: &Path) -> [Server; 3] {
 fn relayed_data_goes_on_without_the_leading_server() {
     let Some(mut lab) = lab_or_skip("relayed_data_goes_on_without_the_leading_server") else { return };
     let data = tempfile::tempdir().expect("a directory");
-    let [first, second, third] = start(&mut lab, data.path());
+    let [first, second, third] = start(ElectionTimeout::Default, &mut lab, data.path());
     let hosts = [(); 3].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
     let (url, token) = (second.url(), first.join_token());
     let node = |host: &Host, name: &str, more: &[&str]| {
@@ -103,9 +111,15 @@ fn a_follower_serves_again_after_a_firewall_has_forgotten_its_connections() {
     let Some(mut lab) = lab_or_skip("a_firewall_has_forgotten") else { return };
     let (data, first_ip) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
     let (host, client) = (lab.node(NatKind::Open).expect("a host"), lab.node(NatKind::Open).expect("a host"));
-    let leader = serve(lab.server(), &first_ip, &data.path().join("0"), &[]);
+    let leader = serve(ElectionTimeout::Default, lab.server(), &first_ip, &data.path().join("0"), &[]);
     let join = format!("{first_ip}:8081");
-    let follower = serve(&host, &host.addr().to_string(), &data.path().join("1"), &["--join", &join]);
+    let follower = serve(
+        ElectionTimeout::Default,
+        &host,
+        &host.addr().to_string(),
+        &data.path().join("1"),
+        &["--join", &join],
+    );
     follower.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
     let mut alice =
         Node::start(client.command(meetpoint()), &follower.url(), "alice", Some(&leader.join_token()), &[]);
@@ -135,10 +149,16 @@ fn a_follower_serves_again_after_a_firewall_has_forgotten_its_connections() {
 fn a_node_leaves_a_server_that_is_cut_off_from_the_others() {
     let Some(mut lab) = lab_or_skip("a_node_leaves_a_server_that_is_cut_off") else { return };
     let data = tempfile::tempdir().expect("a directory");
-    let [first, _second, _third] = start(&mut lab, data.path());
+    let [first, _second, _third] = start(ElectionTimeout::Default, &mut lab, data.path());
     let [host, alices, bobs] = [(); 3].map(|()| lab.node(NatKind::Open).expect("a host"));
     let join = format!("{}:8081", SERVER_ADDRS[0]);
-    let lonely = serve(&host, &host.addr().to_string(), &data.path().join("3"), &["--join", &join]);
+    let lonely = serve(
+        ElectionTimeout::Default,
+        &host,
+        &host.addr().to_string(),
+        &data.path().join("3"),
+        &["--join", &join],
+    );
     lonely.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
     let (token, seeds) = (first.join_token(), data.path().join("seeds"));
     std::fs::write(&seeds, "").expect("a file");
@@ -159,12 +179,19 @@ fn a_node_leaves_a_server_that_is_cut_off_from_the_others() {
 fn a_followers_nodes_are_relayed_after_its_relay_address_has_changed() {
     let Some(mut lab) = lab_or_skip("a_followers_relay_address_has_changed") else { return };
     let (data, first_ip) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
-    let leader = serve(lab.server(), &first_ip, &data.path().join("0"), &[]);
+    let leader = serve(ElectionTimeout::Long, lab.server(), &first_ip, &data.path().join("0"), &[]);
     let (host, stays) = (lab.node(NatKind::Open).expect("a host"), "20.0.0.250");
     let add = format!("sysctl -qw net.ipv4.conf.wan.promote_secondaries=1; ip addr add {stays}/24 dev wan");
     shell(&host, &add);
     let join = format!("{first_ip}:8081");
-    let follower = serve_with_relay(&host, stays, "auto", &data.path().join("1"), &["--join", &join]);
+    let follower = serve_with_relay(
+        ElectionTimeout::Long,
+        &host,
+        stays,
+        "auto",
+        &data.path().join("1"),
+        &["--join", &join],
+    );
     follower.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
     let hosts = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
     let (url, token) = (follower.url(), leader.join_token());
@@ -184,7 +211,7 @@ fn a_followers_nodes_are_relayed_after_its_relay_address_has_changed() {
 fn a_follower_relays_at_its_http_port() {
     let Some(mut lab) = lab_or_skip("a_follower_relays_at_its_http_port") else { return };
     let data = tempfile::tempdir().expect("a directory");
-    let [first, second, _third] = start(&mut lab, data.path());
+    let [first, second, _third] = start(ElectionTimeout::Long, &mut lab, data.path());
     let site = Site::new(&mut lab);
     site.pass_only(8080);
     let home = lab.node(NatKind::PortRestricted).expect("a host");
@@ -198,7 +225,7 @@ fn a_follower_relays_at_its_http_port() {
 fn node_quotas_apply_over_tcp_at_a_follower() {
     let Some(mut lab) = lab_or_skip("node_quotas_apply_over_tcp_at_a_follower") else { return };
     let data = tempfile::tempdir().expect("a directory");
-    let [leader, follower, _third] = start(&mut lab, data.path());
+    let [leader, follower, _third] = start(ElectionTimeout::Long, &mut lab, data.path());
     let hosts = [(); 2].map(|()| lab.node(NatKind::UdpBlocked).expect("a host"));
 
     let deployment = Deployment { server: &leader, operator: lab.server(), url: follower.url() };

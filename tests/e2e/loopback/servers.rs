@@ -9,6 +9,8 @@ use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint, request};
 use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
 use serde_json::Value;
 
+use crate::common::election::ElectionTimeout;
+
 mod blocks;
 mod disks;
 mod durability;
@@ -41,28 +43,34 @@ struct Servers {
     http: Vec<String>,
     /// Further flags of all servers.
     flags: Vec<String>,
+    election: ElectionTimeout,
 }
 
 impl Servers {
     /// A group in which no server runs yet.
-    fn new(flags: &[&str]) -> Self {
+    fn new(election: ElectionTimeout, flags: &[&str]) -> Self {
         super::turns::wait_for_turn();
 
         let folder = tempfile::tempdir().expect("a directory");
         std::fs::write(folder.path().join("secret"), "a phrase that all servers share").expect("a file");
         let ip = free_address().to_string();
         let flags = flags.iter().map(ToString::to_string).collect();
-        Self { folder, ip, running: Vec::new(), raft: Vec::new(), http: Vec::new(), flags }
+        Self { folder, ip, running: Vec::new(), raft: Vec::new(), http: Vec::new(), flags, election }
     }
 
     /// Starts a single server, stores a change, and restarts it as the first of a group.
     fn bootstrap() -> Self {
-        Self::bootstrap_with(&[])
+        Self::bootstrap_with(ElectionTimeout::Default, &[])
+    }
+
+    /// Like [`Self::bootstrap`], with a long election timeout. Use this unless you test failover.
+    fn bootstrap_stable() -> Self {
+        Self::bootstrap_with(ElectionTimeout::Long, &[])
     }
 
     /// Like [`Self::bootstrap`], with further flags for all servers of the group.
-    fn bootstrap_with(flags: &[&str]) -> Self {
-        let mut servers = Self::new(flags);
+    fn bootstrap_with(election: ElectionTimeout, flags: &[&str]) -> Self {
+        let mut servers = Self::new(election, flags);
         servers.running.push(Server::on_loopback(&servers.data(0), &[]));
         servers.create("before").expect("the only server takes it");
         let mut alone = servers.running.remove(0);
@@ -84,7 +92,8 @@ impl Servers {
         let args = ["--http", &http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
         let flags: Vec<&str> = self.flags.iter().map(String::as_str).collect();
         let args = [&args[..], &["--raft-addr", &addr, "--secret-file", secret], &flags, more].concat();
-        let mut server = Server::start(Command::new(meetpoint()), &self.data(number), &args);
+        let command = self.election.apply(Command::new(meetpoint()));
+        let mut server = Server::start(command, &self.data(number), &args);
         let raft = |line: &str| Some(line.strip_prefix("listening raft ")?.to_owned());
         let raft =
             server.process.expect_line("its address", STEP_TIMEOUT, raft).unwrap_or_else(|e| panic!("{e}"));

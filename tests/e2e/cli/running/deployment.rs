@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use meetpoint_lab::Process;
 use meetpoint_proto::ClusterSecret;
+use meetpoint_test_support::address::free_address;
 use meetpoint_test_support::poll::poll;
 use serde_json::Value;
 
@@ -22,12 +23,14 @@ impl Pair {
         let secret = dir.join("secret");
         // Each reload would derive a key from a phrase, which takes seconds in an unoptimised build.
         std::fs::write(&secret, ClusterSecret::from_bytes([7; 32]).reveal()).expect("written");
+
+        let raft = format!("{}:0", free_address());
         let start = |name: &str, join: &[&str]| {
             let data = dir.join(name);
             let config = config_file(&data);
             std::fs::write(&config, "").expect("written");
             let files = ["--secret-file", text(&secret), "--config", text(&config)];
-            Server::start_with(&data, 0, &[&["--raft-addr", "127.0.0.1:0"], &files[..], join, flags].concat())
+            Server::start_with(&data, 0, &[&["--raft-addr", raft.as_str()], &files[..], join, flags].concat())
         };
 
         let leader = start("first", &[]);

@@ -89,14 +89,9 @@ async fn replicated_servers_use_the_realm_and_reload_application_secrets() {
     let scratch = Scratch::new();
     let pair = Pair::start(scratch.path(), &["--relay-realm", REALM]);
 
-    // A write can fail while an overloaded machine causes an election.
     let body = json!({ "password": TALK }).to_string();
-    poll(STEP_TIMEOUT, Duration::from_millis(100), || {
-        match pair.call(&pair.leader, "PUT", "/v1/relay/users/phone", &body) {
-            Some((200 | 201, _)) => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    });
+    let response = pair.call(&pair.leader, "PUT", "/v1/relay/users/phone", &body);
+    assert!(matches!(response, Some((200 | 201, _))), "{response:?}");
 
     for server in [&pair.leader, &pair.follower] {
         allocate(server, ("phone".to_owned(), TALK.to_owned()), None).await;

@@ -15,6 +15,8 @@ use serde_json::Value;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Row, SqliteConnection};
 
+use crate::common::election::ElectionTimeout;
+
 /// Timeout for everything that should happen at once, on a busy machine.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -53,7 +55,8 @@ impl Server {
         // All writers are one caller to the rate limit. Replicated servers read it from their file.
         let limit: &[&str] = if is_replicated { &[] } else { &["--limit-rest", "4000000000/1s"] };
         let args = [&listen[..], &relay, limit, flags].concat();
-        let binary::Server { mut process, http, data } = binary::Server::start(meetpoint(), data, &args);
+        let command = ElectionTimeout::Long.apply(meetpoint());
+        let binary::Server { mut process, http, data } = binary::Server::start(command, data, &args);
         let mut line = |what: &'static str| {
             let of = |line: &str| line.strip_prefix(what).map(str::to_owned);
             process.expect_line(what, STEP_TIMEOUT, of).unwrap_or_else(|error| panic!("{error}"))

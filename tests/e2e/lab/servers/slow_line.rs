@@ -5,6 +5,8 @@ use meetpoint_test_support::command::{limit_upload, succeeds};
 use meetpoint_test_support::lab::lab_or_skip;
 use meetpoint_test_support::poll::wait_until;
 
+use crate::common::election::ElectionTimeout;
+
 /// With 8,000 bytes each, two copies take ten seconds at 8 Mbit/s.
 const LINES: u64 = 600;
 
@@ -12,7 +14,8 @@ const LINES: u64 = 600;
 fn an_import_ends_and_does_not_stop_other_logs() {
     let Some(mut lab) = lab_or_skip("an_import_ends_and_does_not_stop_other_logs") else { return };
     let data = tempfile::tempdir().expect("a directory");
-    let [first, _second, _third] = super::start(&mut lab, data.path());
+    // A long timeout would hide heartbeats that the import delays.
+    let [first, _second, _third] = super::start(ElectionTimeout::Default, &mut lab, data.path());
     let append = |args: [&str; 2]| {
         let mut command = lab.server().command("timeout");
         command.arg("60").arg(meetpoint()).args(["log", "append"]).args(args);

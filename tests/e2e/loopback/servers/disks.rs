@@ -62,7 +62,7 @@ fn a_wiped_first_server_founds_no_second_group() {
 
 #[test]
 fn a_backup_of_several_servers_begins_a_new_service() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     servers.join(1);
     let file = servers.folder.path().join("backup");
     let file = file.to_str().expect("a path");

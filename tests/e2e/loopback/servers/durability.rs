@@ -16,13 +16,14 @@ use tokio::time::timeout;
 use super::Servers;
 use super::disks::copy;
 use super::failover::recover;
+use crate::common::election::ElectionTimeout;
 
 const LOSS: &str = "acknowledged changes were lost";
 
 impl Servers {
     /// Three servers that have grown from a single one, at which `first` was stored.
     fn grown() -> Self {
-        let mut servers = Self::new(&[]);
+        let mut servers = Self::new(ElectionTimeout::Default, &[]);
         servers.running.push(Server::on_loopback(&servers.data(0), &[]));
         servers.store("first");
         servers.kill(0);

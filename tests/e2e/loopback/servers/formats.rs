@@ -14,6 +14,7 @@ use sqlx::{ConnectOptions as _, Connection as _};
 use tokio::runtime::Runtime;
 
 use super::Servers;
+use crate::common::election::ElectionTimeout;
 
 const BACKUP: &str = include_str!("../../../compat/backup.sql");
 const TABLES: [&str; 8] = [
@@ -51,7 +52,7 @@ async fn write_data(data: &Path, format: i64) -> Result<(), Box<dyn std::error::
 fn released_formats_open_whole_on_three_servers() {
     let runtime = Runtime::new().expect("a runtime");
     for format in [6, 10, 16] {
-        let mut servers = Servers::new(&[]);
+        let mut servers = Servers::new(ElectionTimeout::Long, &[]);
         runtime.block_on(write_data(&servers.data(0), format)).expect("a data directory");
         let before = runtime.block_on(rows(&servers.data(0))).expect("a registry");
         servers.start(0, &[]);

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::{self, Message};
 
 use super::Servers;
+use crate::common::election::ElectionTimeout;
 use crate::loopback::polling::assert_meet;
 
 fn three() -> Servers {
@@ -158,7 +159,7 @@ fn refusal(server: &Server, headers: &str) -> (String, Value) {
 
 #[test]
 fn a_follower_refuses_what_the_leader_refuses() {
-    let mut servers = Servers::bootstrap_with(&["--trusted-proxy", "127.0.0.1"]);
+    let mut servers = Servers::bootstrap_with(ElectionTimeout::Long, &["--trusted-proxy", "127.0.0.1"]);
     servers.join(1);
     let [leader, follower] = &servers.running[..] else { panic!("two servers") };
     for (frame, code) in [

@@ -39,7 +39,7 @@ fn restart_after(servers: &mut Servers, command: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_get_all_new_entries_or_an_error_after_each_restore() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     let node = anna(&servers).await;
     let log = node.logs().open("orders").await.expect("a log");
     let mut group = log.group("billing").await.expect("a group");
@@ -73,7 +73,7 @@ async fn readers_get_all_new_entries_or_an_error_after_each_restore() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn member_gets_new_kept_messages_despite_a_stale_removal() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     let node = anna(&servers).await;
     let logs = node.logs();
     let message = |text: &'static str| Keep {
@@ -104,7 +104,7 @@ async fn member_gets_new_kept_messages_despite_a_stale_removal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fencing_tokens_jump_after_each_restore_and_recovery() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     let node = anna(&servers).await;
     let file = back_up(&servers);
     let restore = ["restore", "--force", file.as_str()];
@@ -121,7 +121,7 @@ async fn fencing_tokens_jump_after_each_restore_and_recovery() {
 
 #[test]
 fn audit_cursor_of_a_lost_entry_is_refused() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     servers.create_eventually("old");
     let file = back_up(&servers);
     servers.create_eventually("lost");

@@ -34,7 +34,7 @@ async fn is_read_locally(servers: &Servers, log: &Log) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_and_edge_server_serve_acknowledged_entries_from_their_own_copy() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     servers.join(1);
     servers.join(2);
     let first = servers.raft[0].clone();

@@ -8,7 +8,7 @@ use crate::loopback::addon_rules::denied;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn first_rules_end_a_reader_at_a_follower() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     servers.join(1);
     servers.join(2);
     servers.until(|servers| servers.len() == 3 && servers.iter().all(|server| server["behind"] == 0));

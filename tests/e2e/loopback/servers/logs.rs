@@ -69,7 +69,7 @@ async fn appends_go_on_without_the_leader_and_an_edge_server_reads_alone() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_has_entries_ids_and_groups() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     let (log, node) = orders(&servers, "anna").await;
     let append = |servers: &Servers, id: &str| {
         let (_, answer) = servers.running[0].operate_here(
@@ -107,7 +107,7 @@ async fn backup_has_entries_ids_and_groups() {
 /// An append is given up before the control connection's idle timeout.
 #[tokio::test(flavor = "multi_thread")]
 async fn appends_go_on_when_the_server_of_the_node_goes_silent() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     servers.join(1);
     servers.join(2);
     servers.until(|servers| servers.len() == 3 && servers.iter().all(|server| server["behind"] == 0));

@@ -12,12 +12,12 @@ use super::Servers;
 /// After the restart, the other servers list its new address and role.
 #[test]
 fn a_server_may_move_and_stop_voting() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     servers.join(1);
     servers.join(2);
     servers.running.remove(1).process.terminate().expect("a clean end");
     let (first, before) = (servers.raft[0].clone(), servers.raft[1].clone());
-    servers.raft[1] = "127.0.0.3:0".to_owned();
+    servers.raft[1] = format!("{}:0", free_address());
     servers.start(1, &["--join", &first, "--edge"]);
     let is_edge = |server: &Value| server["role"] == "edge" && server["raft_addr"] != before.as_str();
     servers.until(|servers| {
@@ -84,7 +84,7 @@ fn all_servers_restart_in_turn() {
 /// Commits do not wait for an edge server.
 #[test]
 fn an_edge_server_does_not_vote() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     let first = servers.raft[0].clone();
     servers.start(1, &["--join", &first, "--edge"]);
     servers.until(|servers| servers.len() == 2 && servers[0]["behind"] == 0 && servers[1]["behind"] == 0);
@@ -95,10 +95,11 @@ fn an_edge_server_does_not_vote() {
 
 #[test]
 fn a_server_with_another_secret_is_refused() {
-    let servers = Servers::bootstrap();
+    let servers = Servers::bootstrap_stable();
     let other = servers.folder.path().join("other");
     std::fs::write(&other, "another phrase of other servers").expect("a file");
-    let args = ["--raft-addr", "127.0.0.1:0", "--secret-file", other.to_str().expect("a path")];
+    let raft = format!("{}:0", servers.ip);
+    let args = ["--raft-addr", &raft, "--secret-file", other.to_str().expect("a path")];
     let args = [&args[..], &["--join", &servers.raft[0]]].concat();
     let stranger = Server::on_loopback(&servers.data(1), &args);
     for server in [&stranger, &servers.running[0]] {
@@ -109,7 +110,7 @@ fn a_server_with_another_secret_is_refused() {
 /// A new server that can't join waits and logs the reason. It does not found a group of its own.
 #[test]
 fn a_new_server_that_reaches_no_other_one_waits() {
-    let servers = Servers::bootstrap();
+    let servers = Servers::bootstrap_stable();
     let secret = servers.folder.path().join("secret");
     let secret = secret.to_str().expect("a path");
     let start = |number: usize, addr: &str, join: &str| {
@@ -121,9 +122,10 @@ fn a_new_server_that_reaches_no_other_one_waits() {
     let own = format!("{}:8081", free_address());
     let alone = Server::on_loopback(&servers.data(9), &[]);
     let http = alone.http.to_string();
+    let closed = format!("{}:1", servers.ip);
     let table = [
         (own.as_str(), "does not resolve to any other server"),
-        ("127.0.0.3:1", "Connection refused"),
+        (&closed, "Connection refused"),
         ("name.invalid:1", "failed to resolve --join address"),
         (&http, "this is the server's --http address"),
     ];
@@ -138,7 +140,7 @@ fn a_new_server_that_reaches_no_other_one_waits() {
 /// All addresses of a name are tried.
 #[test]
 fn a_server_joins_by_host_name() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     servers.running.clear();
     servers.raft[0] = "127.0.0.1:0".to_owned();
     servers.start(0, &[]);

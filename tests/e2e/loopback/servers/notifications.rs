@@ -1,6 +1,7 @@
 //! A new leader knows what its predecessor has told the operator.
 
 use super::Servers;
+use crate::common::election::ElectionTimeout;
 use crate::loopback::notifications::receivers::Mock;
 use crate::loopback::notifications::{machine, wait_for_deliveries};
 
@@ -9,7 +10,7 @@ fn new_leader_repeats_nothing_and_reports_the_return() {
     let hook = Mock::web(|_| ("200 OK", String::new()));
     let url = format!("http://{}", hook.addr);
     let flags = ["--notify-webhook", &url, "--notify-offline-after", "1s", "--notify-disk-below", "1"];
-    let mut servers = Servers::bootstrap_with(&flags);
+    let mut servers = Servers::bootstrap_with(ElectionTimeout::Default, &flags);
     servers.join(1);
     servers.join(2);
     let token = servers.running[0].join_token();

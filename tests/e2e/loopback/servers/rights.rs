@@ -10,7 +10,7 @@ use super::Servers;
 
 #[test]
 fn a_replaced_token_ends_its_streams_at_every_server() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     servers.join(1);
     let head = format!(
         "GET /v1/events HTTP/1.0\r\nhost: localhost\r\nauthorization: Bearer {}\r\n\r\n",
@@ -35,7 +35,7 @@ fn a_replaced_token_ends_its_streams_at_every_server() {
 /// A server that takes the lead reads the tokens from its files.
 #[test]
 fn every_server_learns_that_a_token_has_ended() {
-    let mut servers = Servers::bootstrap();
+    let mut servers = Servers::bootstrap_stable();
     servers.join(1);
     let files = |number| {
         ["viewer-token", "viewer-token.before"]

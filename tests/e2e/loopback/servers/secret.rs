@@ -6,6 +6,7 @@ use std::process::Command;
 use meetpoint_test_support::binary::{Server, meetpoint};
 
 use super::Servers;
+use crate::common::election::ElectionTimeout;
 
 const FORMER: &str = "MEETPOINT_SECRET_FILE";
 
@@ -30,7 +31,7 @@ fn write_cluster_secret(file: &Path, byte: u8) -> String {
 
 #[test]
 fn commands_that_add_a_secret_never_use_that_of_the_servers() {
-    let mut servers = Servers::new(&["--relay-ip", "127.0.0.1"]);
+    let mut servers = Servers::new(ElectionTimeout::Long, &["--relay-ip", "127.0.0.1"]);
     let file = servers.folder.path().join("secret");
     let secret = write_cluster_secret(&file, 1);
     servers.start(0, &[]);
@@ -67,7 +68,7 @@ fn commands_that_add_a_secret_never_use_that_of_the_servers() {
 
 #[test]
 fn a_server_does_not_start_with_its_secret_as_a_token() {
-    let servers = Servers::new(&[]);
+    let servers = Servers::new(ElectionTimeout::Long, &[]);
     let file = servers.folder.path().join("secret");
     let secret = write_cluster_secret(&file, 1);
     let path = file.to_str().expect("a path");
