@@ -260,6 +260,8 @@ pub(crate) struct NodeArgs {
     #[arg(long, env = "MEETPOINT_PING_INTERVAL", value_name = "DURATION", default_value = "1s", value_parser = duration::parse)]
     pub(crate) ping_interval: Duration,
     /// Echo back any data that peers send on a stream.
+    ///
+    /// Peers can dial the service `echo`, or open a bidirectional stream on a connection.
     #[arg(long, env = "MEETPOINT_ECHO")]
     pub(crate) echo: bool,
     /// Print events as JSON, one object per line.

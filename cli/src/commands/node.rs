@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint::sources::{HttpList, Mdns, Multicast, SeedFile};
-use meetpoint::{ConnectError, Connection, EffectiveNetwork, Event, Events, Node, StartError};
+use meetpoint::{ConnectError, Connection, EffectiveNetwork, Event, Events, Listener, Node, StartError};
 use meetpoint_proto::JoinToken;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::ProfileError;
 use serde_json::json;
+use tokio::io::AsyncWriteExt as _;
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -40,6 +41,8 @@ const ECHO_TIMEOUT: Duration = Duration::from_secs(10);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest stream that `--echo` accepts. It is held in memory, one per peer.
 const MAX_ECHO_BYTES: usize = 1 << 20;
+/// The service that peers can dial if `--echo` is set.
+const ECHO_SERVICE: &str = "echo";
 /// Time between two attempts to connect again to a peer that is present.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -54,6 +57,9 @@ pub(crate) async fn run(args: NodeArgs) -> Result<(), Failure> {
     let node = Arc::new(node);
     let mut tasks = JoinSet::new();
     tasks.spawn(accept(Arc::clone(&node), Arc::clone(&printer), args.echo));
+    if args.echo {
+        tasks.spawn(echo_dialed_streams(node.listen(ECHO_SERVICE).map_err(Failure::failed)?));
+    }
     if let Some(file) = args.membership_file {
         membership::save(&node, &file)?;
         tasks.spawn(membership::keep(Arc::clone(&node), file));
@@ -75,7 +81,11 @@ pub(crate) async fn run(args: NodeArgs) -> Result<(), Failure> {
 }
 
 async fn start(args: &NodeArgs) -> Result<Node, Failure> {
-    let builder = pass::configure(builder(args)?, &args.pass, args.key.as_deref()).await?;
+    let mut builder = pass::configure(builder(args)?, &args.pass, args.key.as_deref()).await?;
+    if args.echo {
+        builder = builder.listen(ECHO_SERVICE);
+    }
+
     let printer = EventPrinter::new(args.json, args.name.as_deref().unwrap_or("node").to_owned());
     let node = builder.start().await.map_err(|error| refused(&printer, error))?;
 
@@ -269,6 +279,22 @@ async fn echo_streams(connection: Connection) {
             let _ = send.finish();
         }
     }
+}
+
+/// Echoes the streams that peers open with `dial`, until the node shuts down.
+async fn echo_dialed_streams(listener: Listener) -> Result<(), Failure> {
+    let mut serving = JoinSet::new();
+    while let Ok((stream, _peer)) = listener.accept().await {
+        let (mut reader, mut writer) = stream.into_split();
+        serving.spawn(async move {
+            tokio::io::copy(&mut reader, &mut writer).await?;
+            writer.shutdown().await
+        });
+
+        // A failed stream only affects the peer that opened it.
+        while serving.try_join_next().is_some() {}
+    }
+    Ok(())
 }
 
 /// Prints each new path of a connection.
