@@ -3,9 +3,10 @@
 use std::process::Command;
 
 use meetpoint_lab::{Host, Lab, NatKind, Process};
-use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_test_support::command::{started, succeeds};
 use meetpoint_test_support::lab::lab_or_skip;
+use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
 use tempfile::TempDir;
 
 const RUNS: usize = 20;
@@ -57,10 +58,39 @@ fn a_program_that_ends_after_its_write_is_heard() {
 }
 
 #[test]
+fn the_readme_program_waits_for_the_echo_node() {
+    let Some(machine) = Machine::new("the_readme_program_waits_for_the_echo_node") else { return };
+    let host = machine.lab.server();
+    let hello = || example(host, "", &machine.server, "hello");
+
+    let mut alice = Process::spawn("alice", &mut hello()).expect("the example starts");
+    poll(STEP_TIMEOUT, POLL_INTERVAL, || {
+        let nodes = machine.server.operate(host, "GET", "/v1/clusters/default/nodes", "").1.to_string();
+        nodes.contains("alice").then_some(()).ok_or(nodes)
+    });
+
+    let token = machine.server.join_token();
+    let _bob = Node::start(
+        host.command(meetpoint()),
+        "https://127.0.0.1:8080",
+        "bob",
+        Some(token.trim()),
+        &["--echo"],
+    );
+    let reply = alice.expect_line("the reply", STEP_TIMEOUT, |line| Some(line.to_owned()));
+    assert_eq!(reply.unwrap_or_else(|error| panic!("{error}")), "bob replied: hello");
+    assert!(alice.wait(STEP_TIMEOUT).expect("the example exits").success());
+
+    for _ in 0..RUNS {
+        assert_eq!(succeeds(&mut hello()).trim(), "bob replied: hello");
+    }
+}
+
+#[test]
 fn the_streams_of_the_programs_arrive() {
     let Some(machine) = Machine::new("the_streams_of_the_programs_arrive") else { return };
     let mut bob = started(&mut machine.program("accept"), "listening");
-    greets(example(machine.lab.server(), "", &machine.server, "hello"), "bob replied: hello", &mut bob);
+    greets(machine.program("request"), "bob replied: hello", &mut bob);
     greets(machine.program("send"), "", &mut bob);
     greets(machine.program("path"), "the path is direct", &mut bob);
 
