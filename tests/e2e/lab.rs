@@ -7,6 +7,7 @@ mod addresses;
 mod admission;
 pub(crate) mod applications;
 mod cluster;
+mod demo;
 mod direct;
 mod discover;
 mod documents;

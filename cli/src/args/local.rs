@@ -9,7 +9,8 @@ use super::heading;
 pub(crate) struct DemoArgs {
     /// Run on the loopback interface, without simulated NATs.
     ///
-    /// By default, the demo simulates NATs if you have permission to create network namespaces.
+    /// By default, the demo simulates NATs on Linux. This requires iproute2, nftables, and either
+    /// unprivileged user namespaces or root.
     #[arg(long, env = "MEETPOINT_LOOPBACK")]
     pub(crate) loopback: bool,
     /// Exit when the demo is finished.

@@ -3,17 +3,17 @@
 //! The demo starts with a private cluster, then makes it public by registering a public seed (an
 //! internet-facing address for the server).
 //!
-//! When run as root on Linux, the demo uses network namespaces to simulate the internet, with an
-//! office network and a home network behind port-restricted NATs. In any other environment, it runs
-//! on loopback and explains which steps it had to skip. The server and nodes are child processes
-//! launched from the same binary.
+//! On Linux, the demo uses network namespaces to simulate the internet, with an office network and
+//! a home network behind port-restricted NATs. Unless the user is root, it first restarts itself in
+//! a user namespace. If it cannot create the networks, it explains why and runs on loopback. The
+//! server and nodes are child processes launched from the same binary.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use meetpoint_lab::Lab;
+use meetpoint_lab::{Lab, LabError};
 
 use crate::args::DemoArgs;
 use crate::exit::Failure;
@@ -21,21 +21,24 @@ use crate::log::target;
 use crate::os::signals::Stop;
 use crate::output;
 
+mod advice;
 mod forward;
 mod node;
 mod server;
 mod story;
 mod timeline;
 
-use story::Processes;
+use story::{Hosts, Processes};
 use timeline::Timeline;
 
 /// Runs the demo until Ctrl-C (or, with `--once`, until its last step).
 pub(crate) async fn run(args: &DemoArgs) -> Result<(), Failure> {
-    let mut stop = Stop::new()?;
+    // This may restart the program, so it comes first.
+    let loopback = args.loopback || or_explain(meetpoint_lab::acquire_privileges())?.is_none();
+
+    let mut stop = Stop::with_terminal()?;
     let stopping = Arc::new(AtomicBool::new(false));
     let timeline = Timeline::new(Arc::clone(&stopping));
-    let loopback = args.loopback;
     // The lab and the child processes are created, watched and removed by blocking code.
     let mut running = tokio::task::spawn_blocking(move || start(&timeline, loopback));
     let running = tokio::select! {
@@ -51,7 +54,8 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), Failure> {
         let (ui, forwarding) = forward::open(server.host.clone(), server.http).await?;
         let token = server.admin_token_file();
         output::print(format!(
-            "\nAPI docs:          http://{ui}/docs\n\
+            "\nDashboard:         http://{ui}/\n\
+             API docs:          http://{ui}/docs\n\
              Admin token file:  {}\n\
              Press Ctrl-C to stop the demo.",
             token.display()
@@ -74,24 +78,32 @@ struct Running {
 fn start(timeline: &Timeline, loopback: bool) -> Result<Running, Failure> {
     let scratch = Scratch::new()?;
     let data = scratch.path().join("data");
-    let mut lab = if loopback { None } else { build_lab()? };
-    let processes = match &mut lab {
-        Some(lab) => story::behind_nats(timeline, lab, data)?,
+    let network = if loopback { None } else { build_network(timeline)? };
+
+    let processes = match &network {
+        Some((lab, hosts)) => story::behind_nats(timeline, lab, hosts, data)?,
         None => story::on_loopback(timeline, data)?,
     };
-    Ok(Running { processes, _lab: lab, _scratch: scratch })
+    Ok(Running { processes, _lab: network.map(|(lab, _)| lab), _scratch: scratch })
 }
 
-/// Creates the lab. `None` if this machine does not support network namespaces.
-fn build_lab() -> Result<Option<Lab>, Failure> {
-    match Lab::new() {
-        Ok(lab) => Ok(Some(lab)),
-        Err(reason) if reason.is_unavailable() => {
-            output::print(format!("Running the demo without NATs: {reason}"))?;
-            Ok(None)
-        }
-        Err(error) => Err(Failure::failed(error)),
+/// Creates the NATs and their hosts. Returns `None` if this machine does not support them.
+fn build_network(timeline: &Timeline) -> Result<Option<(Lab, Hosts)>, Failure> {
+    let network = Lab::new().and_then(|mut lab| Hosts::build(&mut lab).map(|hosts| (lab, hosts)));
+
+    // Ctrl-C also kills `ip` and `nft`, which must not be reported as a problem with the machine.
+    if network.is_err() && timeline.is_stopping() {
+        return Err(Failure::failed("interrupted"));
     }
+    or_explain(network)
+}
+
+/// Returns the value, or prints why the demo has to run without NATs.
+fn or_explain<T>(outcome: Result<T, LabError>) -> Result<Option<T>, Failure> {
+    if let Err(error) = &outcome {
+        output::print(format!("Running the demo without NATs: {}\n", advice::explain(error)))?;
+    }
+    Ok(outcome.ok())
 }
 
 /// A directory for the demo's data, removed at the end.

@@ -29,6 +29,7 @@ pub mod probe;
 mod process;
 pub mod punch;
 mod tools;
+mod user_namespace;
 mod wiring;
 
 use std::fmt::Display;
@@ -40,6 +41,7 @@ pub use ipv6::SERVER_ADDRS_V6;
 pub use nat::NatKind;
 pub use private_link::SERVER_PRIVATE_ADDR;
 pub use process::{Process, ProcessError};
+pub use user_namespace::acquire_privileges;
 
 use namespace::{Claim, Namespace};
 use port_mapping::PortMappingService;
@@ -116,6 +118,12 @@ pub enum LabError {
         /// The limit.
         limit: u8,
     },
+    /// [`acquire_privileges`] could not create or use a user namespace.
+    #[error("failed to set up a user namespace: {reason}")]
+    UserNamespace {
+        /// The cause of the failure.
+        reason: String,
+    },
 }
 
 impl LabError {
@@ -127,7 +135,14 @@ impl LabError {
     /// that went wrong (a test must then fail).
     #[must_use]
     pub const fn is_unavailable(&self) -> bool {
-        matches!(self, Self::NotLinux | Self::NotRoot | Self::MissingTool { .. } | Self::Refused { .. })
+        matches!(
+            self,
+            Self::NotLinux
+                | Self::NotRoot
+                | Self::MissingTool { .. }
+                | Self::Refused { .. }
+                | Self::UserNamespace { .. }
+        )
     }
 }
 

@@ -11,7 +11,7 @@ use super::tools::Tools;
 use super::{LabError, kernel};
 
 /// Where `ip netns` keeps its names.
-const NAMESPACE_DIR: &str = "/run/netns";
+pub(super) const NAMESPACE_DIR: &str = "/run/netns";
 
 /// Every namespace name consists of this prefix, the lab's id and a role.
 const PREFIX: &str = "mp";
@@ -19,7 +19,7 @@ const PREFIX: &str = "mp";
 /// Holds a locked file for each running lab, named after the lab. The kernel unlocks the file when the lab's process
 /// ends in any way. Process ids would not do: containers may share the names of namespaces, but each has process ids of
 /// its own.
-const CLAIM_DIR: &str = "/run/meetpoint-lab";
+pub(super) const CLAIM_DIR: &str = "/run/meetpoint-lab";
 
 /// The length of a lab's id: 32 bits in hexadecimal.
 const ID_LEN: usize = 8;

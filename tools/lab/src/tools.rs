@@ -1,12 +1,12 @@
-//! The two programs that build the lab: `ip` and `nft`.
+//! Finds and runs the programs that build the lab, mainly `ip` and `nft`.
 
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use super::LabError;
+use super::{LabError, user_namespace};
 
-/// Where Debian keeps administrators' programs, which the search path of a `su` shell may lack.
+/// Where Debian keeps administrators' programs, which an ordinary user's search path lacks.
 const ADMIN_DIRS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 /// The programs found on this machine.
@@ -26,12 +26,23 @@ impl Tools {
         find("miniupnpd", "miniupnpd")
     }
 
+    /// Finds `unshare`, which is only needed if the user is not root.
+    pub(super) fn unshare() -> Result<PathBuf, LabError> {
+        find("unshare", "util-linux")
+    }
+
     /// Runs a batch of `ip` commands, one a line, inside a namespace or, for what spans several, outside.
     pub(super) fn ip(&self, namespace: Option<&str>, batch: &str) -> Result<(), LabError> {
         let mut command = Command::new(&self.ip);
         if let Some(namespace) = namespace {
             command.args(["-netns", namespace]);
+        } else if user_namespace::is_restarted() {
+            // `ip` needs privileges in the network namespace where it starts, even to configure
+            // others. Root of a user namespace has no privileges in the machine's namespace.
+            command = Command::new(Self::unshare()?);
+            command.arg("--net").arg(&self.ip);
         }
+
         feed(command.args(["-batch", "-"]), batch)
     }
 
@@ -60,7 +71,7 @@ fn find(tool: &'static str, package: &'static str) -> Result<PathBuf, LabError> 
 }
 
 /// Runs a command with `input` on its standard input. On failure the error has the command's own message.
-fn feed(command: &mut Command, input: &str) -> Result<(), LabError> {
+pub(super) fn feed(command: &mut Command, input: &str) -> Result<(), LabError> {
     let mut run = || {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
         let fed = child.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(input.as_bytes()));

@@ -23,14 +23,14 @@ pub(super) struct Processes {
 }
 
 /// The machines of the nodes.
-struct Hosts {
+pub(super) struct Hosts {
     alice: Host,
     bob: Host,
     carol: Host,
 }
 
 impl Hosts {
-    fn build(lab: &mut Lab) -> Result<Self, LabError> {
+    pub(super) fn build(lab: &mut Lab) -> Result<Self, LabError> {
         let mut office = lab.gateway(NAT)?;
         lab.link_privately(&office)?;
         Ok(Self {
@@ -41,14 +41,18 @@ impl Hosts {
     }
 }
 
-pub(super) fn behind_nats(timeline: &Timeline, lab: &mut Lab, data: PathBuf) -> Result<Processes, Failure> {
+pub(super) fn behind_nats(
+    timeline: &Timeline,
+    lab: &Lab,
+    hosts: &Hosts,
+    data: PathBuf,
+) -> Result<Processes, Failure> {
     output::print(format_args!(
         "This demo uses network namespaces to put an office network (alice, bob) and a home \
          network (carol) behind real NATs.\n\
          The server's private address is {SERVER_PRIVATE_ADDR} (reachable from the office), \
          and its public address is {PUBLIC_ADDR}."
     ))?;
-    let hosts = Hosts::build(lab).map_err(Failure::failed)?;
     measure_nat(timeline, lab, "office", &hosts.bob)?;
     measure_nat(timeline, lab, "home", &hosts.carol)?;
 
@@ -57,7 +61,7 @@ pub(super) fn behind_nats(timeline: &Timeline, lab: &mut Lab, data: PathBuf) -> 
          node is rejected.",
     )?;
     let server = Server::start(timeline, Some(lab.server().clone()), data, &[])?;
-    let mut nodes = connect_privately(timeline, &server, SERVER_PRIVATE_ADDR, Some(&hosts))?;
+    let mut nodes = connect_privately(timeline, &server, SERVER_PRIVATE_ADDR, Some(hosts))?;
     let start_carol = || Node::start("carol", Some(&hosts.carol), &server, PUBLIC_ADDR, CONNECT);
     start_carol()?.rejected(timeline)?;
 
@@ -98,7 +102,7 @@ pub(super) fn on_loopback(timeline: &Timeline, data: PathBuf) -> Result<Processe
         "\nLoopback has no public address or NAT, so this run skips the remaining steps: \
          discovering public\n\
          addresses and connecting an external node using hole punching. To see them, run\n\
-         `meetpoint demo` as root on Linux with iproute2 and nftables installed.",
+         `meetpoint demo` on Linux without --loopback, and fix any problem that it reports first.",
     )?;
     Ok(Processes { _nodes: nodes, server })
 }

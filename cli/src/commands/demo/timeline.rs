@@ -30,6 +30,10 @@ impl Timeline {
         output::print(format_args!("{:7.2} s  {who:<7} {what}", self.started.elapsed().as_secs_f64()))
     }
 
+    pub(super) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Relaxed)
+    }
+
     /// Waits for a line of output, or for Ctrl-C.
     pub(super) fn wait_for<T>(
         &self,
@@ -41,7 +45,7 @@ impl Timeline {
         loop {
             match process.expect_line(what, POLL_INTERVAL, &mut matcher) {
                 Ok(found) => return Ok(found),
-                Err(_) if self.stopping.load(Ordering::Relaxed) => {
+                Err(_) if self.is_stopping() => {
                     return Err(Failure::failed("interrupted"));
                 }
                 Err(ProcessError::NoLine { .. }) if Instant::now() < deadline => {}

@@ -2,10 +2,13 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
+use std::process::Command;
 
-use nix::mount::{MntFlags, umount2};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, geteuid};
@@ -15,6 +18,32 @@ use crate::LabError;
 /// Fails if this process can't have a lab.
 pub(crate) fn check_privileges() -> Result<(), LabError> {
     if geteuid().is_root() { Ok(()) } else { Err(LabError::NotRoot) }
+}
+
+/// Replaces this process with a command. Returns only if that fails.
+pub(crate) fn exec(command: &mut Command) -> io::Error {
+    command.exec()
+}
+
+/// Mounts a writable `/run`. The process must have a mount namespace of its own.
+///
+/// All directories except `hidden` stay visible, because they may contain this program
+/// (`/run/media`), its temporary files (`/run/user`) or the tools (`/run/current-system`).
+pub(crate) fn mount_private_run(hidden: &[&str]) -> io::Result<()> {
+    let original = File::open("/run")?;
+    mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::empty(), Some("mode=755"))?;
+
+    for entry in fs::read_dir(format!("/proc/self/fd/{}", original.as_raw_fd()))?.flatten() {
+        let source = entry.path();
+        let target = Path::new("/run").join(entry.file_name());
+        if source.is_dir() && !hidden.iter().any(|path| target == Path::new(path)) {
+            fs::create_dir(&target)?;
+            // Few of the directories are needed, so one that cannot be mounted is left empty.
+            let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
+            let _ = mount(Some(&source), &target, None::<&str>, flags, None::<&str>);
+        }
+    }
+    Ok(())
 }
 
 /// Creates a file, and locks it.
