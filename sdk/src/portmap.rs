@@ -336,12 +336,12 @@ async fn find(
 
 #[cfg(test)]
 mod tests {
+    use meetpoint_test_support::binary::STEP_TIMEOUT;
     use tokio::time::sleep;
 
     use super::pmp::model::{Model, Pcp};
     use super::*;
 
-    const TEST_TIMEOUT: Duration = Duration::from_secs(20);
     const LEASE: Duration = Duration::from_secs(600);
 
     #[test]
@@ -373,7 +373,7 @@ mod tests {
                     sleep(Duration::from_millis(5)).await;
                 }
             };
-            timeout(TEST_TIMEOUT, mapped_again).await.expect("long before the lease is renewed");
+            timeout(STEP_TIMEOUT, mapped_again).await.expect("long before the lease is renewed");
             assert!(mapped.is_empty());
             drop(wish);
             assert_eq!(mapped.recv().await, Some(None));

@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::time::Instant;
 
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use quinn::{ConnectionError, RecvStream, SendStream};
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
@@ -24,9 +25,6 @@ mod paths;
 mod protocols;
 #[cfg(target_os = "linux")]
 mod replacement;
-
-/// Nothing here takes a second; what has not happened by now never will.
-const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Quic {
     /// Closes a connection when its peer is lost, for as long as the result is held.
@@ -121,7 +119,7 @@ async fn connect(a: &Node, b: &mut Node) -> (Connection, Connection) {
 async fn wait_until(what: &str, condition: impl Fn() -> bool) {
     let since = Instant::now();
     while !condition() {
-        assert!(since.elapsed() < TEST_TIMEOUT, "waited in vain until {what}");
+        assert!(since.elapsed() < STEP_TIMEOUT, "waited in vain until {what}");
         sleep(Duration::from_millis(1)).await;
     }
 }
@@ -164,7 +162,7 @@ async fn datagrams_between(from: &Connection, to: &Connection) {
     });
     for number in 0..50 {
         let datagram = vec![number; max_datagram_len(from).unwrap()];
-        timeout(TEST_TIMEOUT, async {
+        timeout(STEP_TIMEOUT, async {
             loop {
                 from.send_datagram(datagram.clone().into()).unwrap();
                 let answer = timeout(Duration::from_millis(200), from.read_datagram()).await;
@@ -188,7 +186,7 @@ async fn check_echo(addrs: BindAddrs) {
     let data = pattern(4 << 20);
     let both_ways =
         async { tokio::join!(echo_between(&ab, &ba, &data, |_| ()), echo_between(&ba, &ab, &data, |_| ())) };
-    timeout(TEST_TIMEOUT, both_ways).await.unwrap();
+    timeout(STEP_TIMEOUT, both_ways).await.unwrap();
     datagrams_between(&ab, &ba).await;
     datagrams_between(&ba, &ab).await;
 

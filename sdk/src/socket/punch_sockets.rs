@@ -170,12 +170,12 @@ async fn read(
 mod tests {
     use std::net::Ipv4Addr;
     use std::sync::Weak;
-    use std::time::Duration;
+
+    use meetpoint_test_support::binary::STEP_TIMEOUT;
 
     use super::*;
 
     const SOCKET_COUNT: u16 = 256;
-    const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
     fn sockets(punch_sockets: &PunchSockets) -> Vec<Weak<UdpSocket>> {
         let table = punch_sockets.table.read();
@@ -190,7 +190,7 @@ mod tests {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(TEST_TIMEOUT, ended).await.expect("the readers end");
+        tokio::time::timeout(STEP_TIMEOUT, ended).await.expect("the readers end");
         assert_eq!(sockets.iter().filter_map(Weak::upgrade).count(), kept);
     }
 

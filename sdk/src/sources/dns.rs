@@ -186,13 +186,13 @@ mod tests {
     use std::sync::Arc;
 
     use meetpoint_srv::testing::NameServer;
+    use meetpoint_test_support::binary::STEP_TIMEOUT;
     use tokio::time::timeout;
 
     use super::*;
     use crate::sources::{SeedChange, Sources};
 
     const LOOK_UP_INTERVAL: Duration = Duration::from_millis(100);
-    const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
     fn dns(names: &NameServer) -> Dns {
         Dns { resolver: Some(names.resolver()), ..Dns::new("example.org").unwrap() }
@@ -209,7 +209,7 @@ mod tests {
             let answer = if is_known { Some(dns.look_up(&Egress::default()).await.unwrap()) } else { None };
             let source = Watched::new(dns, answer);
             let mut sources = Sources::start(&[Arc::new(source)], &Arc::new(Egress::default()));
-            let mut next = async || match timeout(TEST_TIMEOUT, sources.next()).await.unwrap().unwrap().change
+            let mut next = async || match timeout(STEP_TIMEOUT, sources.next()).await.unwrap().unwrap().change
             {
                 SeedChange::Found { seed, weight } => {
                     assert_eq!(seed.tls_name.as_deref(), Some("example.org"));

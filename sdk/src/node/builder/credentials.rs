@@ -181,7 +181,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn the_error_names_the_failure_of_the_backend() {
         let quick = || Builder::default().start_timeout(Duration::from_millis(20));
         for (mut builder, cause) in [

@@ -187,13 +187,10 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
+    use meetpoint_test_support::binary::STEP_TIMEOUT;
     use tokio::time::timeout;
 
     use super::*;
-
-    const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
     #[tokio::test]
     async fn a_queue_loses_the_oldest() {
@@ -239,7 +236,7 @@ mod tests {
         queue.close();
         let mut read = 0;
         for reader in readers {
-            read += timeout(TEST_TIMEOUT, reader).await.expect("woken").unwrap();
+            read += timeout(STEP_TIMEOUT, reader).await.expect("woken").unwrap();
         }
         assert_eq!((read, queue.is_closed()), (100, true));
     }

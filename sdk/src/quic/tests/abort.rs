@@ -26,7 +26,7 @@ async fn the_local_error_has_the_reason_and_the_peer_sees_a_normal_close() {
         assert!(error.to_string().ends_with(phrases::DENIED), "{error}");
 
         let close = ApplicationClose { error_code: CLOSE_LOST, reason: phrases::DENIED.into() };
-        assert_eq!(timeout(TEST_TIMEOUT, far.closed()).await, Ok(ConnectionError::ApplicationClosed(close)));
+        assert_eq!(timeout(STEP_TIMEOUT, far.closed()).await, Ok(ConnectionError::ApplicationClosed(close)));
     }
 }
 

@@ -40,7 +40,7 @@ async fn check_refused(believed: u8, allowlist: &[u8], early: bool) {
         }
     };
     tokio::select! {
-        outcome = timeout(TEST_TIMEOUT, connecting) => {
+        outcome = timeout(STEP_TIMEOUT, connecting) => {
             assert!(matches!(outcome, Ok(ConnectError::Refused)), "{case}: {outcome:?}");
         }
         accepted = b.acceptor.accept() => panic!("{case}: accepted {accepted:?}"),
@@ -68,10 +68,10 @@ async fn revoking_ends_new_connections_only() {
     echo_between(&ab, &ba, &pattern(1000), |_| ()).await;
 
     // An acceptor that nobody asks answers nobody.
-    let (outcome, _) = tokio::join!(
-        a.quic.connect_by_default(&b.id, MIN_INITIAL_RTT),
-        timeout(TEST_TIMEOUT / 20, b.acceptor.accept())
-    );
+    let outcome = tokio::select! {
+        outcome = a.quic.connect_by_default(&b.id, MIN_INITIAL_RTT) => outcome,
+        accepted = b.acceptor.accept() => panic!("accepted {accepted:?}"),
+    };
     assert!(matches!(outcome, Err(ConnectError::Refused)), "{outcome:?}");
 }
 

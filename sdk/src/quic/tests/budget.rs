@@ -26,7 +26,7 @@ async fn fill_window(connection: &Connection, expected: u64) -> u64 {
         let mut stream = connection.open_uni().await.unwrap();
         let len = (expected - total).min(1 << 20);
         let data = Bytes::from(vec![7; usize::try_from(len).unwrap()]);
-        timeout(TEST_TIMEOUT, stream.write_chunk(data)).await.unwrap().unwrap();
+        timeout(STEP_TIMEOUT, stream.write_chunk(data)).await.unwrap().unwrap();
         total += len;
     }
 
@@ -46,10 +46,10 @@ async fn streams_that_are_not_read_hold_up_no_others() {
     let film = Bytes::from(vec![7; SHORT_PATH_STREAM_WINDOW as usize]);
     for _ in 0..40 {
         let mut paused = ab.open_uni().await.unwrap();
-        timeout(TEST_TIMEOUT, paused.write_chunk(film.clone())).await.unwrap().unwrap();
+        timeout(STEP_TIMEOUT, paused.write_chunk(film.clone())).await.unwrap().unwrap();
     }
 
-    timeout(TEST_TIMEOUT, echo_between(&ab, &ba, b"a key", |_| ())).await.unwrap();
+    timeout(STEP_TIMEOUT, echo_between(&ab, &ba, b"a key", |_| ())).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -64,7 +64,7 @@ async fn a_peer_that_uses_up_its_budget_blocks_only_itself() {
 
     let (from_polite, accepted, _tuning) = connect_with_budget(&polite, &mut node, StreamUse::Shared).await;
     let data = pattern(1 << 20);
-    timeout(TEST_TIMEOUT, echo_between(&from_polite, &accepted, &data, |_| ())).await.unwrap();
+    timeout(STEP_TIMEOUT, echo_between(&from_polite, &accepted, &data, |_| ())).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -117,6 +117,6 @@ async fn a_full_backlog_keeps_the_newest_datagrams_in_order() {
     ab.send_datagram(vec![10].into()).unwrap();
 
     for number in 7..=10 {
-        assert_eq!(timeout(TEST_TIMEOUT, backlog.read()).await.unwrap().unwrap()[0], number);
+        assert_eq!(timeout(STEP_TIMEOUT, backlog.read()).await.unwrap().unwrap()[0], number);
     }
 }

@@ -22,7 +22,7 @@ async fn stun_passes_between_quic_packets() {
         for number in 0..32 {
             // Every other one is as long as a QUIC packet, as the system would merge them.
             let message = stun(number, if number % 2 == 0 { usize::from(BASE_PACKET_LEN) } else { 20 });
-            let datagram = timeout(TEST_TIMEOUT, async {
+            let datagram = timeout(STEP_TIMEOUT, async {
                 loop {
                     a.mux.send_to(b.addr(), &message, None).unwrap();
                     if let Ok(datagram) = timeout(Duration::from_millis(200), received.recv()).await {

@@ -72,7 +72,7 @@ async fn a_transfer_goes_on_over_a_path_for_short_packets() {
             send.finish().unwrap();
         };
         let receiving = async { ba.accept_uni().await.unwrap().read_to_end(data.len()).await.unwrap() };
-        let ((), received) = timeout(TEST_TIMEOUT, async { tokio::join!(sending, receiving) }).await.unwrap();
+        let ((), received) = timeout(STEP_TIMEOUT, async { tokio::join!(sending, receiving) }).await.unwrap();
         assert!(received == data, "the data differs");
         if is_carried {
             assert!(
@@ -92,6 +92,6 @@ async fn a_long_packet_passes_an_ordinary_path_without_a_repetition() {
     // QUIC itself takes such a datagram, and never repeats it.
     let long = pattern(6_000);
     ab.send_datagram(long.clone().into()).unwrap();
-    assert_eq!(timeout(TEST_TIMEOUT, ba.read_datagram()).await.unwrap().unwrap(), long);
+    assert_eq!(timeout(STEP_TIMEOUT, ba.read_datagram()).await.unwrap().unwrap(), long);
     assert!(carrier.stats().carried >= 6, "it came in pieces");
 }

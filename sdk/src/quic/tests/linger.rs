@@ -51,7 +51,7 @@ async fn without_a_usable_count_a_connection_never_closes_under_a_stream() {
         assert!(receiver.dropped(&ba).now_or_never().is_none());
 
         drop(send);
-        timeout(TEST_TIMEOUT, sender.dropped(&ab)).await.expect("a side that only sends still closes");
+        timeout(STEP_TIMEOUT, sender.dropped(&ab)).await.expect("a side that only sends still closes");
     }
 }
 
@@ -65,7 +65,7 @@ async fn lost_bytes_of_an_open_stream_are_repeated_before_the_close() {
     send.write_all(&pattern(3_000)).await.unwrap();
     assert!(!flush(&ab, &streams, Duration::from_millis(100)).await, "the peer is silent");
     a.path(b.id, b.addr());
-    assert!(flush(&ab, &streams, TEST_TIMEOUT).await);
+    assert!(flush(&ab, &streams, STEP_TIMEOUT).await);
     ab.close(CLOSE_DONE, b"");
     let mut read = [0; 3_000];
     ba.accept_uni().await.unwrap().read_exact(&mut read).await.unwrap();
@@ -86,7 +86,7 @@ async fn reset_streams_do_not_accumulate_and_later_ones_are_flushed() {
         ba.accept_uni().await.unwrap();
     }
     ab.open_uni().await.unwrap().write_all(&pattern(300_000)).await.unwrap();
-    assert!(flush(&ab, &streams, TEST_TIMEOUT).await);
+    assert!(flush(&ab, &streams, STEP_TIMEOUT).await);
     ab.close(CLOSE_DONE, b"");
     assert_eq!(ba.accept_uni().await.unwrap().read_to_end(1 << 20).await.unwrap(), pattern(300_000));
     assert_eq!(streams.cut_off(), Some(Vec::new()), "single streams are no longer followed");
@@ -107,7 +107,7 @@ async fn a_lost_close_is_repeated() {
     }
     a.path(b.id, b.addr());
     tokio::time::resume();
-    assert!(matches!(timeout(TEST_TIMEOUT, ba.closed()).await, Ok(ConnectionError::ApplicationClosed(_))));
+    assert!(matches!(timeout(STEP_TIMEOUT, ba.closed()).await, Ok(ConnectionError::ApplicationClosed(_))));
 }
 
 #[tokio::test]

@@ -79,7 +79,7 @@ async fn a_new_path_is_used_at_once() {
     wait_until("the peer has something to acknowledge", || accepted.stats().frame_rx.datagram > 0).await;
 }
 
-/// The first packet is repeated after 1.9 and 3.8 s, if nothing answers.
+/// A second handshake starts on the new path, before the first one is retransmitted after 3.8 s.
 #[tokio::test]
 async fn a_handshake_goes_on_at_once_over_a_new_path() {
     let a = Node::new(1);
@@ -91,10 +91,9 @@ async fn a_handshake_goes_on_at_once_over_a_new_path() {
     let moved = async {
         sleep(Duration::from_secs(2)).await;
         a.path(peer, addr);
-        Instant::now()
     };
-    let ((connection, accepted), moved) = tokio::join!(connect(&a, &mut b), moved);
-    assert!(moved.elapsed() < Duration::from_millis(1_500), "{:?}", moved.elapsed());
+    let ((connection, accepted), ()) = tokio::join!(connect(&a, &mut b), moved);
+    assert_eq!(a.quic.endpoint.stats().outgoing_handshakes, 2);
     echo_between(&connection, &accepted, b"over the new path", |_| ()).await;
 }
 
@@ -179,7 +178,7 @@ async fn without_a_path_for_long_a_connection_ends() {
     sleep(LOSS_TIMEOUT * 5 / 4).await;
     assert_eq!(ab.close_reason(), None, "it came back");
     a.mux.paths().remove(&b.id);
-    assert_eq!(timeout(TEST_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::LocallyClosed);
+    assert_eq!(timeout(STEP_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::LocallyClosed);
 }
 
 /// The packet that closes a connection may get lost. A node that has only gone to another server answers.
@@ -198,7 +197,7 @@ async fn silent_connection_ends_after_the_peers_goodbye() {
     ba.send_datagram(vec![0].into()).unwrap();
     wait_until("the last packet arrives", || ab.stats().frame_rx.datagram > 0).await;
     b.mux.paths().remove(&a.id);
-    assert_eq!(timeout(TEST_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::LocallyClosed);
+    assert_eq!(timeout(STEP_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::LocallyClosed);
     sleep(Duration::from_millis(500)).await;
     assert_eq!(ac.close_reason(), None);
 }
@@ -213,7 +212,7 @@ async fn restarted_peer_resets_its_stale_connections() {
     let _watch = a.quic.watch(b.id, &ab);
     let again = Node::new(2);
     introduce(&a, &again);
-    assert_eq!(timeout(TEST_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::Reset);
+    assert_eq!(timeout(STEP_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::Reset);
 }
 
 /// A path through a third node, which forwards only if that is switched on.
@@ -328,7 +327,7 @@ async fn a_lost_head_start_is_repeated_on_the_verified_path() {
 
     // QUIC's own retransmission completes the handshake once the path leads to the peer.
     introduce(&a, &b);
-    let (peer, _connection) = timeout(TEST_TIMEOUT, b.acceptor.accept()).await.unwrap().unwrap();
+    let (peer, _connection) = timeout(STEP_TIMEOUT, b.acceptor.accept()).await.unwrap().unwrap();
     assert_eq!(peer, a.id);
 }
 
@@ -383,6 +382,6 @@ async fn an_early_response_does_not_complete_the_handshake_at_the_accepting_side
     b.path(a.id, a.addr());
     b.mux.end_head_start(&a.id);
     b.mux.release_early_packets(Instant::now());
-    let (peer, _accepted) = timeout(TEST_TIMEOUT, b.acceptor.accept()).await.unwrap().unwrap();
+    let (peer, _accepted) = timeout(STEP_TIMEOUT, b.acceptor.accept()).await.unwrap().unwrap();
     assert_eq!(peer, a.id);
 }

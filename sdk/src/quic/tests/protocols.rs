@@ -38,7 +38,7 @@ async fn each_protocol_has_its_own_connections() {
     let to_default = connect(DEFAULT_PROTOCOL).await.unwrap();
     let mut held = Vec::new();
     for (accepting, connecting) in [(&mut chat, &to_chat), (&mut default, &to_default)] {
-        let (from, accepted) = timeout(TEST_TIMEOUT, accepting.next()).await.unwrap().unwrap();
+        let (from, accepted) = timeout(STEP_TIMEOUT, accepting.next()).await.unwrap().unwrap();
         assert_eq!(from, a.id);
         connecting.open_uni().await.unwrap().write_all(b"mine").await.unwrap();
         let mut message = [0; 4];
@@ -49,7 +49,7 @@ async fn each_protocol_has_its_own_connections() {
     // Connections that nobody has accepted end with their protocol, and there is no other.
     drop(files);
     assert!(matches!(
-        timeout(TEST_TIMEOUT, to_files.closed()).await,
+        timeout(STEP_TIMEOUT, to_files.closed()).await,
         Ok(ConnectionError::ApplicationClosed(_))
     ));
     let ended = connect("files/1").await;
@@ -88,6 +88,6 @@ async fn protocols_and_their_queues_are_bounded() {
         "{refused}"
     );
     let _other = connect(&[2]).await;
-    assert!(timeout(TEST_TIMEOUT, held[1].next()).await.unwrap().is_some());
+    assert!(timeout(STEP_TIMEOUT, held[1].next()).await.unwrap().is_some());
     assert!(waiting.iter().all(|connection| connection.close_reason().is_none()));
 }

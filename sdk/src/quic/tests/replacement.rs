@@ -4,7 +4,7 @@ use super::*;
 
 async fn invalidate(node: &Node) {
     node.mux.invalidate();
-    timeout(TEST_TIMEOUT, node.mux.retired()).await.expect("the failure is reported");
+    timeout(STEP_TIMEOUT, node.mux.retired()).await.expect("the failure is reported");
 }
 
 #[tokio::test]
@@ -20,7 +20,7 @@ async fn a_connection_survives_the_replacement_of_an_unreadable_socket() {
         let failures = b.stats().receive_failed;
         b.mux.reopen(false).unwrap();
 
-        timeout(TEST_TIMEOUT, echo_between(&ab, &ba, &pattern(1 << 16), |_| ())).await.unwrap();
+        timeout(STEP_TIMEOUT, echo_between(&ab, &ba, &pattern(1 << 16), |_| ())).await.unwrap();
         assert_eq!(b.addr(), addr);
         assert_eq!(b.stats().receive_failed, failures);
     }

@@ -1,10 +1,10 @@
 //! Real servers on the loopback interface: TLS, plain, broken, silent.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
 use meetpoint_proto::id::Fingerprint;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use rcgen::CertifiedKey;
 use rustls::RootCertStore;
 use rustls::pki_types::PrivatePkcs8KeyDer;
@@ -253,19 +253,14 @@ async fn insecure_http_is_allowed_when_told() {
     assert_eq!(outcome(&options).await, Outcome::Plain);
 }
 
-/// A server that answers the first bytes of any client with `answer`, or keeps silent.
-async fn answering(answer: Option<&'static str>) -> (u16, JoinHandle<()>) {
+/// A server that answers the first bytes of any client with `answer`.
+async fn answering(answer: &'static str) -> (u16, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let task = tokio::spawn(async move {
-        let mut clients = Vec::new();
         while let Ok((mut tcp, _)) = listener.accept().await {
-            if let Some(answer) = answer {
-                let _ = tcp.read(&mut [0; 1024]).await;
-                let _ = tcp.write_all(answer.as_bytes()).await;
-            } else {
-                clients.push(tcp);
-            }
+            let _ = tcp.read(&mut [0; 1024]).await;
+            let _ = tcp.write_all(answer.as_bytes()).await;
         }
     });
     (port, task)
@@ -281,7 +276,7 @@ async fn other_servers_are_told_apart() {
         ("https", "HTTP/1.1 400 Bad\r\ncontent-length: 0\r\n\r\n", "TLS handshake", "TLS is enabled"),
     ];
     for (scheme, answer, what, hint) in cases {
-        let (port, task) = answering(Some(answer)).await;
+        let (port, task) = answering(answer).await;
         let text = open(&options(&format!("{scheme}://127.0.0.1:{port}"))).await.unwrap_err().to_string();
         assert!(text.contains(what) && text.contains(hint), "{answer:?}: {text}");
         task.abort();
@@ -291,13 +286,22 @@ async fn other_servers_are_told_apart() {
 #[tokio::test]
 async fn a_silent_server_is_given_up() {
     for (scheme, expect) in [("http", OpenStage::Upgrade), ("https", OpenStage::Tls)] {
-        let (port, task) = answering(None).await;
-        let deadline = Instant::now() + Duration::from_millis(200);
-        let error = open_with_deadline(&options(&format!("{scheme}://127.0.0.1:{port}")), deadline)
-            .await
-            .unwrap_err();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let options = options(&format!("{scheme}://{}", listener.local_addr().unwrap()));
+
+        // The clock skips to the deadline only once the client is waiting for a response.
+        let silent = async {
+            let (mut tcp, _) = listener.accept().await.unwrap();
+            tcp.read_u8().await.unwrap();
+            tokio::time::pause();
+            tcp
+        };
+        let opening = open_with_deadline(&options, Instant::now() + STEP_TIMEOUT);
+        let (outcome, _tcp) = tokio::join!(opening, silent);
+        tokio::time::resume();
+
+        let error = outcome.unwrap_err();
         assert!(matches!(error, OpenError::TimedOut { stage, .. } if stage == expect), "{error}");
-        task.abort();
     }
 }
 

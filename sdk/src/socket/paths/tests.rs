@@ -39,7 +39,7 @@ fn a_change_keeps_the_last_addresses_and_no_more() {
     assert_eq!(heard(&paths, 1..=newest), kept, "the peer may not know that the former path has ended");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_peer_that_has_left_is_lost_sooner_than_one_that_is_silent() {
     const SHORT_TIMEOUT: Duration = Duration::from_millis(20);
     let (paths, peer) = (PathTable::default(), node(1));
@@ -55,7 +55,7 @@ async fn a_peer_that_has_left_is_lost_sooner_than_one_that_is_silent() {
     assert!(!is_lost().await, "it is back");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_process_is_a_restart() {
     let (paths, peer) = (PathTable::default(), node(1));
     let is_restart =

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -10,8 +11,6 @@ use tokio::time::timeout;
 use super::*;
 use crate::network::egress::Egress;
 use crate::sources::{SeedChange, Sources};
-
-const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Answers each request by `answer`, from its first line, with its token behind it if there is one, and its body. Gives the URL.
 async fn serve(answer: impl Fn(&str, &str) -> (u16, String) + Send + 'static) -> String {
@@ -45,7 +44,7 @@ async fn found(source: impl SeedSource + 'static, count: usize) -> Vec<String> {
     let mut sources = Sources::start(&[Arc::new(source)], &Arc::new(Egress::default()));
     let mut all = Vec::new();
     while all.len() < count {
-        let event = timeout(TEST_TIMEOUT, sources.next()).await.expect("in time").expect("a server");
+        let event = timeout(STEP_TIMEOUT, sources.next()).await.expect("in time").expect("a server");
         match event.change {
             SeedChange::Found { seed, .. } => all.push(seed.address),
             SeedChange::Withdrawn { address } => panic!("{address} is withdrawn"),
