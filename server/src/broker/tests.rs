@@ -9,6 +9,7 @@ use meetpoint_proto::join::{Domain, Transcript};
 use meetpoint_proto::wire::{FrameDigest, Hello, PROTOCOL_VERSION, Profile, Proof, REVISION, decode_server};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId};
 use meetpoint_relay::StunRequest;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use sqlx::AssertSqlSafe;
 use tempfile::TempDir;
 
@@ -163,7 +164,7 @@ async fn node_that_does_not_read_is_disconnected() {
     for seq in 0..MAX_WAITING_MESSAGES as u64 + 1 {
         rig.handle.message(slow.id, ClientMessage::Ping { seq }).await.unwrap();
     }
-    let kicked = tokio::time::timeout(Duration::from_secs(20), slow.too_slow.cancelled());
+    let kicked = tokio::time::timeout(STEP_TIMEOUT, slow.too_slow.cancelled());
     kicked.await.expect("the node that does not read is kept");
     assert_eq!(present().await, 1);
     // The other one is told, and served as before.
@@ -204,7 +205,7 @@ async fn stun_server_gets_pairs_in_order() {
     }
     let mut heard = vec![];
     while heard.len() < PAIRS as usize + 2 {
-        heard.push(tokio::time::timeout(Duration::from_secs(20), rig.stun.recv()).await.unwrap().unwrap());
+        heard.push(tokio::time::timeout(STEP_TIMEOUT, rig.stun.recv()).await.unwrap().unwrap());
     }
     let ended = heard.split_off(PAIRS as usize);
     let [StunRequest::Ended { presence: first }, StunRequest::Ended { presence: second }] = ended[..] else {

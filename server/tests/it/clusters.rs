@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hyper::Method;
 use meetpoint_proto::Code;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::{Value, json};
 
 use crate::audit::tamper;
@@ -90,7 +91,7 @@ async fn nodes_that_are_long_gone_make_room() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), left).await.expect("it leaves");
+    tokio::time::timeout(STEP_TIMEOUT, left).await.expect("it leaves");
     // The node's deferred last-seen update is stored before this write.
     admin(&server, Method::POST, &format!("{CLUSTERS}/default/join-tokens"), &json!({})).await;
     tamper(dir.path(), "UPDATE nodes SET last_seen_ms = last_seen_ms - 100 * 86400000").await;

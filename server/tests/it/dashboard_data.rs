@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
@@ -17,7 +18,7 @@ async fn the_history_begins_at_the_start() {
             sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(Duration::from_secs(10), sampled).await.unwrap();
+    timeout(STEP_TIMEOUT, sampled).await.unwrap();
     let day = get("/v1/history?range=day").viewer(&server).await.json();
     assert_eq!(day["items"][0]["nodes"], json!(0.0));
     get("/v1/history?range=year").viewer(&server).await.assert_problem(400, "bad_query");

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
 use meetpoint_io::http::{self, Method, Request, StreamedResponse};
 use meetpoint_proto::wire::{ClientMessage, ServerMessage, TicketOutcome};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
@@ -21,8 +21,6 @@ use crate::schema::{misfit, resolve};
 
 const EVENTS: &str = "/v1/events";
 const TICKETS: &str = "/v1/events/tickets";
-/// Timeout for any step of a test: longer than the server ever takes.
-pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A client of the events, over either transport.
 enum Watch {

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::{Certificate, Code, PublicKey, Revocation};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::json;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection, SqliteConnection};
@@ -20,8 +21,6 @@ use crate::running::Running;
 
 /// The time for the server to read a request, and to notice that the client has gone.
 const READ_DELAY: Duration = Duration::from_millis(100);
-/// How long a change may take to reach a node.
-const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Keeps the server from writing until it is dropped.
 async fn busy_registry(data: &Path) -> SqliteConnection {
@@ -44,7 +43,8 @@ async fn send_and_disconnect(server: SocketAddr, head: &str, body: &str) {
 
 /// Why the server ends a node's connection, if it does so soon.
 async fn ended(control: Control) -> Option<Code> {
-    timeout(PROPAGATION_TIMEOUT, control.refused()).await.ok().map(|refusal| refusal.code)
+    // This must expire before `refused` panics, because the server may not have read the request.
+    timeout(STEP_TIMEOUT / 3, control.refused()).await.ok().map(|refusal| refusal.code)
 }
 
 #[tokio::test]

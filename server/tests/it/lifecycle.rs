@@ -10,6 +10,7 @@ use hyper::Method;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::{Code, JoinToken};
 use meetpoint_server::{Server, StartError};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use rustls::pki_types::ServerName;
 use serde_json::json;
 use tokio::net::TcpStream;
@@ -206,7 +207,7 @@ async fn a_new_certificate_rewrites_the_join_token_while_running() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    let repinned = tokio::time::timeout(Duration::from_secs(20), repinned).await.unwrap();
+    let repinned = tokio::time::timeout(STEP_TIMEOUT, repinned).await.unwrap();
     assert_eq!(repinned, Some(tls_fingerprint(&server).await));
     let made = call(Method::POST, "/v1/clusters/default/join-tokens").json(&json!({}));
     let made = made.admin(&server).await.json();
@@ -249,7 +250,7 @@ fn dropping_the_runtime_frees_the_ports() {
     let stun = server.info.stun[0].primary;
     assert!(std::net::UdpSocket::bind(stun).is_err(), "it is served");
     drop(runtime);
-    let deadline = std::time::Instant::now() + Duration::from_secs(10);
+    let deadline = std::time::Instant::now() + STEP_TIMEOUT;
     while std::net::UdpSocket::bind(stun).is_err() {
         assert!(std::time::Instant::now() < deadline, "the threads are still there");
         std::thread::yield_now();

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{Code, JoinToken};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -17,8 +18,8 @@ use crate::running::{Running, config};
 const STATUS: &str = "/v1/status";
 const CLUSTERS: &str = "/v1/clusters";
 const NODES: &str = "/v1/clusters/default/nodes";
-/// Timeout for any step of a test: longer than the server ever takes.
-const STEP_TIMEOUT: Duration = Duration::from_secs(20);
+/// Shorter than the server's linger timeout, which would close the connection anyway.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The numbers of a `RateLimit` header, which a caller is told with each answer.
 fn left(reply: &Reply) -> (u32, u64) {
@@ -312,7 +313,7 @@ async fn a_claimed_address_is_no_way_into_a_private_cluster() {
 /// Reads until the server closes the connection, and returns the response.
 async fn until_closed(stream: &mut TcpStream) -> String {
     let mut said = Vec::new();
-    let read = tokio::time::timeout(STEP_TIMEOUT, stream.read_to_end(&mut said)).await;
+    let read = tokio::time::timeout(CLOSE_TIMEOUT, stream.read_to_end(&mut said)).await;
     match read.expect("the server keeps the connection") {
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::ConnectionReset => {}

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use hyper::Method;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -11,7 +12,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::client::{Reply, call, get};
-use crate::events::{STEP_TIMEOUT, messages, socket};
+use crate::events::{messages, socket};
 use crate::running::{Running, config};
 use crate::schema::misfit;
 use meetpoint_test_support::small_disk::on_a_small_disk;

@@ -10,13 +10,14 @@ use hyper::Method;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::directory::Signed;
 use meetpoint_proto::directory::sketch::Sketch;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::client::{call, get};
-use crate::events::{STEP_TIMEOUT, messages, socket};
+use crate::events::{messages, socket};
 use crate::node::{Control, Node};
 use crate::running::{Running, config};
 use crate::schema::misfit;

@@ -1,7 +1,6 @@
 //! A node that speaks the control channel by hand.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use futures_util::{SinkExt, StreamExt};
@@ -12,15 +11,13 @@ use meetpoint_proto::wire::{
     REVISION, Refusal, ServerMessage, Welcome, decode_server, encode,
 };
 use meetpoint_proto::{ClusterSecret, Code, JoinToken, NodeId};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
-
-/// Timeout for any step of a test: longer than the server ever takes.
-const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A control connection.
 pub(crate) struct Control {

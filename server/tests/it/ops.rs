@@ -10,6 +10,7 @@ use hyper::Method;
 use meetpoint_proto::wire::{ClientMessage, ServerMessage};
 use meetpoint_proto::{Code, PresenceId};
 use meetpoint_server::{ConfigSource, Invocation, ReloadedConfig};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use meetpoint_turn::message::{CREATE_PERMISSION, Class};
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
@@ -262,9 +263,7 @@ async fn reload_changes_the_external_address() {
                 next.release().await;
             }
         };
-        tokio::time::timeout(meetpoint_test_support::turn_client::STEP_TIMEOUT, moved)
-            .await
-            .expect("relayed addresses are there");
+        tokio::time::timeout(STEP_TIMEOUT, moved).await.expect("relayed addresses are there");
     }
     assert_eq!(first.refresh().await, None, "the first one goes on");
     server.stop().await.unwrap();
@@ -294,7 +293,7 @@ async fn a_draining_server_takes_nobody_new_and_ends_when_all_are_gone() {
 
     held.release().await;
     node.send(&ClientMessage::Leave).await;
-    tokio::time::timeout(Duration::from_secs(20), server.ended()).await.unwrap().unwrap();
+    tokio::time::timeout(STEP_TIMEOUT, server.ended()).await.unwrap().unwrap();
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 use hyper::Method;
 use meetpoint_proto::wire::{ClientMessage, Hello, ServerMessage, TicketOutcome};
 use meetpoint_proto::{Code, Filtering, Mapping, NatBehavior};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::{Value, json};
 
 use crate::client::{call, get};
@@ -123,7 +124,7 @@ async fn path_is_explained_by_its_introductions() {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(std::time::Duration::from_secs(20), gone).await.expect("it is still there");
+    tokio::time::timeout(STEP_TIMEOUT, gone).await.expect("it is still there");
     let pair = told(&server, "alice", &id).await;
     assert_eq!(pair["nodes"][1]["name"], "bob");
     let paths = get(PATHS).viewer(&server).await.json();

@@ -16,7 +16,8 @@ use tokio::time::timeout;
 
 use crate::client::{call, get};
 use crate::running::{Running, config};
-pub(crate) use meetpoint_test_support::turn_client::{Client, STEP_TIMEOUT, Wire};
+pub(crate) use meetpoint_test_support::binary::STEP_TIMEOUT;
+pub(crate) use meetpoint_test_support::turn_client::{Client, Wire};
 
 pub(crate) const FLAGS: [&str; 4] = ["--relay-ip", "127.0.0.1", "--relay-allow-peer", "127.0.0.0/8"];
 pub(crate) const CREDENTIALS: &str = "/v1/relay/credentials";

@@ -7,6 +7,7 @@ use std::time::Duration;
 use hyper::Method;
 use meetpoint_proto::wire::{ClientMessage, ServerMessage};
 use meetpoint_proto::{ClusterSecret, JoinToken};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;
@@ -88,7 +89,7 @@ async fn becomes(server: &Running, token: &str, expected: u16) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), wait).await.expect("the token is not what it should be");
+    tokio::time::timeout(STEP_TIMEOUT, wait).await.expect("the token is not what it should be");
 }
 
 fn id(value: &Value) -> &str {

@@ -4,12 +4,13 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use hyper::Method;
 use meetpoint_proto::wire::{ClientMessage, ServerMessage};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::{Value, json};
 
 use crate::client::{Reply, call, get};
 use crate::node::{Control, Node};
 use crate::running::Running;
-use meetpoint_test_support::turn_client::{Client, STEP_TIMEOUT};
+use meetpoint_test_support::turn_client::Client;
 
 const SEED: &str = "/v1/clusters/default/seeds/far";
 

@@ -10,6 +10,8 @@ use meetpoint_proto::vouch::SeedProof;
 use meetpoint_proto::wire::{ClientMessage, ServerMessage};
 use meetpoint_proto::{Code, JoinToken};
 use meetpoint_server::{SeedTiming, ServeConfig, Server};
+use meetpoint_test_support::address::free_address;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -18,14 +20,15 @@ use crate::node::{Control, Node};
 use crate::running::{Running, config};
 
 const SEEDS: &str = "/v1/clusters/default/seeds";
-/// Timeout for any step of a test: longer than the server ever takes.
-const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The configuration of a server that probes its seeds at once and often.
 fn asking(data: &Path, flags: &[&str]) -> ServeConfig {
     let short = Duration::from_millis(50);
     let mut config = config(data, flags);
-    config.seed_timing = SeedTiming { settle: short, interval: short, timeout: short * 4, per_target: short };
+
+    // A probe must have time to finish on a busy machine. An unanswered one takes this long.
+    let timeout = Duration::from_secs(2);
+    config.seed_timing = SeedTiming { settle: short, interval: short, timeout, per_target: short };
     config
 }
 
@@ -247,7 +250,9 @@ async fn servers_verify_each_others_seed_keys() {
     let home = Running::start(asking(dirs[0].path(), &[])).await.unwrap();
     let admin = home.admin_token();
     let foreign = foreign_flag(&home).await;
-    let other = Running::start(config(dirs[1].path(), &[&foreign])).await.unwrap();
+    // No other test can take the port at this address while the server is stopped.
+    let http = format!("{}:0", free_address());
+    let other = Running::start(config(dirs[1].path(), &["--http", &http, &foreign])).await.unwrap();
     let (at, key) = (other.info.http, seed_key(&other).await);
     // The home server is a seed itself, which it need not ask.
     let own = until(&home, &admin, "default", "up").await;
@@ -342,7 +347,7 @@ async fn a_server_registers_itself_as_its_flags_say() {
     let home = Running::start(asking(dirs[0].path(), &[])).await.unwrap();
     let (admin, token) = (home.admin_token(), seed_token(&home).await);
     // A port that is free on an address that nobody else uses.
-    let at = std::net::TcpListener::bind("127.0.0.4:0").unwrap().local_addr().unwrap();
+    let at = std::net::TcpListener::bind((free_address(), 0)).unwrap().local_addr().unwrap();
     let (seed, with) = (format!("second@{at}"), home.info.http.to_string());
     let http = at.to_string();
     let foreign = foreign_flag(&home).await;

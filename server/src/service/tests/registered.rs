@@ -1,6 +1,7 @@
 //! Registered nodes: how they come back, their names, and how they are removed.
 
 use meetpoint_proto::{Evidence, NetworkClass};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 
 use super::*;
 use crate::config::data_dir::files;
@@ -363,7 +364,7 @@ async fn paced_notes_are_written_without_a_further_one() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), written).await.expect("the timer writes it");
+    tokio::time::timeout(STEP_TIMEOUT, written).await.expect("the timer writes it");
 }
 
 #[tokio::test]

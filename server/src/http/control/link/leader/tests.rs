@@ -2,10 +2,10 @@
 
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::time::Duration;
 
 use clap::Parser;
 use meetpoint_proto::wire::ClientMessage;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use tokio::io::{DuplexStream, duplex};
 use tokio::time::timeout;
 
@@ -13,8 +13,6 @@ use super::*;
 use crate::broker::tests::{id, join_at};
 use crate::config::ServeArgs;
 use crate::run::server::Server;
-
-const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Parser)]
 struct Flags {
@@ -38,7 +36,7 @@ async fn with_link(data: &Path, test: impl AsyncFnOnce(&App, &mut Channel<Duplex
     let test = async {
         // The server ends only when all clones of its state are dropped.
         let app = app;
-        timeout(TEST_TIMEOUT, test(&app, &mut Channel::on(near))).await.expect("the leader says it");
+        timeout(STEP_TIMEOUT, test(&app, &mut Channel::on(near))).await.expect("the leader says it");
         stop.cancel();
     };
     tokio::join!(server.run(stop.clone()), link, test).0.unwrap();
