@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::pty::openpty;
 use nix::sys::signal::{Signal, kill};
@@ -16,9 +17,6 @@ use nix::unistd::Pid;
 use sha2::{Digest, Sha256};
 
 use crate::cli::scratch::Scratch;
-
-/// Timeout for an answer, on a busy machine.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn meetpoint() -> Command {
     Command::new(env!("CARGO_BIN_EXE_meetpoint"))
@@ -52,7 +50,7 @@ impl Server {
 
     fn serves(&self) {
         let mut stream = TcpStream::connect(self.http).expect("it listens");
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT)).expect("a timeout");
+        stream.set_read_timeout(Some(STEP_TIMEOUT)).expect("a timeout");
         stream.write_all(b"GET /healthz HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").expect("sent");
         let mut answer = String::new();
         stream.read_to_string(&mut answer).expect("an answer");
@@ -174,7 +172,7 @@ fn a_repeated_complaint_is_logged_once_and_counted() {
         }
         lines
     });
-    failed.recv_timeout(ANSWER_TIMEOUT).expect("a complaint");
+    failed.recv_timeout(STEP_TIMEOUT).expect("a complaint");
     // The server retries ten times a second.
     std::thread::sleep(Duration::from_secs(1));
     drop(connections);

@@ -4,10 +4,10 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use meetpoint_lab::SERVER_ADDRS;
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpStream, UdpSocket};
@@ -19,8 +19,6 @@ use webrtc_util::{Conn, Error};
 use crate::clients::document::{Outcome, Table};
 use crate::clients::rig::{Credential, RelayPath, Rig};
 
-/// Timeout for each step; all take much less.
-const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Messages sent in each direction, one by one. Their lengths differ, so that every amount of padding occurs over TCP.
 const MESSAGES: usize = 40;
 

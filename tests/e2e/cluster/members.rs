@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use meetpoint::Node;
 use meetpoint_cluster::{Cluster, Config, Event, Quorum, Reason, State, Watch};
@@ -80,7 +79,7 @@ async fn members_detect_joins_and_failures_without_the_server() {
     assert_eq!(states.filter(|state| *state == State::Dead).count(), 1);
 
     clusters[0].stop().await;
-    assert!(timeout(Duration::from_secs(5), async { while watch.next().await.is_some() {} }).await.is_ok());
+    assert!(timeout(STEP_TIMEOUT, async { while watch.next().await.is_some() {} }).await.is_ok());
 }
 
 #[allow(clippy::disallowed_methods, reason = "a test asks the member as a load balancer would")]

@@ -14,8 +14,6 @@ const MIN_PUNCH_SOCKETS: usize = 200;
 /// Each of two nodes keeps up to four pairs to the other. Mostly it is one; on a busy machine several guesses hit before the first one
 /// ends the others.
 const MAX_KEPT_SOCKETS: usize = 8;
-/// Timeout for the sockets of a punch to close: a ticket's ten seconds, and what a busy machine needs.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause between two counts of a node's sockets.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Echoes of an established path that show that it goes on.
@@ -64,11 +62,11 @@ fn leaves_nothing(name: &str, wins: bool) {
     bob.event("behavior");
     await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > MIN_PUNCH_SOCKETS);
     let kept = if wins { MAX_KEPT_SOCKETS } else { 0 };
-    await_sockets(&alice, "after the punch", CLOSE_TIMEOUT, |count| count <= before + kept);
+    await_sockets(&alice, "after the punch", STEP_TIMEOUT, |count| count <= before + kept);
     let wanted = if wins { "direct" } else { "relayed" };
     while alice.event("path")["kind"] != wanted {}
     assert_eq!(bob.process.terminate().expect("a clean end").code(), Some(0));
-    await_sockets(&alice, "alone again", CLOSE_TIMEOUT, |count| count <= before);
+    await_sockets(&alice, "alone again", STEP_TIMEOUT, |count| count <= before);
     assert_eq!(alice.process.terminate().expect("a clean end").code(), Some(0));
 }
 

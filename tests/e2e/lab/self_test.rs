@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use meetpoint_lab::probe::{Measurement, measure};
 use meetpoint_lab::punch::{Senders, attempt};
 use meetpoint_lab::{Lab, NatKind, Process, SERVER_ADDRS};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use meetpoint_test_support::command::shell;
 use meetpoint_test_support::lab::{in_coturns_words, is_installed, lab_or_skip, skip};
 use meetpoint_test_support::poll::wait_until;
@@ -101,7 +102,7 @@ fn start_turnserver(lab: &Lab) -> Process {
     client.set_read_timeout(Some(Duration::from_millis(50))).expect("a timeout");
     // RFC 8489 section 5: a Binding request without attributes.
     let request = *b"\x00\x01\x00\x00\x21\x12\xa4\x42lab is ready";
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + STEP_TIMEOUT;
     for target in [(SERVER_ADDRS[0], 3478), (SERVER_ADDRS[1], 3479)] {
         while client.send_to(&request, target).is_err() || client.recv_from(&mut [0; 512]).is_err() {
             assert!(Instant::now() < deadline, "turnserver does not answer\n{}", turnserver.output());
@@ -194,7 +195,7 @@ fn tcp_passes_where_udp_is_blocked() {
         .expect("the server")
         .expect("bound");
     let target = listener.local_addr().expect("an address");
-    let connect = || std::net::TcpStream::connect_timeout(&target, Duration::from_secs(5));
+    let connect = || std::net::TcpStream::connect_timeout(&target, STEP_TIMEOUT);
     node.run_in(connect).expect("the node").expect("a connection");
     let (_, source) = listener.accept().expect("the connection");
     assert_eq!(source.ip(), node.public_addr());
@@ -212,13 +213,13 @@ fn a_lab_leaves_no_namespace_or_process_behind() {
         Process::spawn("inhabitant", node.command("sh").args(["-c", "echo up; exec sleep 600"]))
             .expect("a child");
     let up = |line: &str| (line == "up").then_some(());
-    inhabitant.expect_line("sign of life", Duration::from_secs(10), up).expect("it runs");
+    inhabitant.expect_line("sign of life", STEP_TIMEOUT, up).expect("it runs");
     let panicked = catch_unwind(AssertUnwindSafe(move || {
         let _lab = lab;
         resume_unwind(Box::new("a test fails"));
     }));
     assert!(panicked.is_err());
-    let status = inhabitant.wait(Duration::from_secs(10)).expect("it was killed with its lab");
+    let status = inhabitant.wait(STEP_TIMEOUT).expect("it was killed with its lab");
     assert_eq!(status.code(), None, "{status}");
     assert!(!exists(node.namespace()));
     assert!(node.run_in(|| ()).is_err());
@@ -233,7 +234,7 @@ fn a_lab_leaves_no_namespace_or_process_behind() {
     let script = format!("mv {draft} {claim} && echo up && exec sleep 600");
     owner.args(["--pid", "--fork", "--kill-child", "flock", "--no-fork", &draft, "sh", "-c", &script]);
     let mut owner = Process::spawn("owner", &mut owner).expect("a child");
-    owner.expect_line("sign of life", Duration::from_secs(10), up).expect("it runs");
+    owner.expect_line("sign of life", STEP_TIMEOUT, up).expect("it runs");
     assert!(Command::new("ip").args(["netns", "add", &left_over]).status().expect("ip runs").success());
     drop(Lab::new().expect("a lab"));
     assert!(exists(&left_over), "a living owner's lab was swept away");

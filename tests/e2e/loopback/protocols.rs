@@ -1,7 +1,5 @@
 //! Several protocols of two nodes that have joined a server.
 
-use std::time::Duration;
-
 use meetpoint::{ConnectError, Connection, HandshakeError, Node, Protocol, ProtocolError};
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
 use tokio::time::timeout;
@@ -64,6 +62,6 @@ async fn protocols_run_beside_each_other_on_one_path() {
     // A handle does not keep its node running.
     drop(alice);
     assert!(timeout(STEP_TIMEOUT, chat.accept()).await.expect("it ends with the node").is_none());
-    let ended = timeout(Duration::from_secs(5), chat.connect("bob")).await.expect("at once");
+    let ended = timeout(STEP_TIMEOUT, chat.connect("bob")).await.expect("at once");
     assert!(matches!(ended, Err(ConnectError::NodeEnded)), "{ended:?}");
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use meetpoint_io::http::{Request, exchange_blocking};
 use meetpoint_lab::Process;
+pub(crate) use meetpoint_test_support::binary::STEP_TIMEOUT;
 use meetpoint_test_support::binary::{self, send_signal};
 use meetpoint_test_support::poll::poll;
 use nix::sys::signal::Signal;
@@ -16,9 +17,6 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Row, SqliteConnection};
 
 use crate::common::election::ElectionTimeout;
-
-/// Timeout for everything that should happen at once, on a busy machine.
-pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn meetpoint() -> Command {
     Command::new(env!("CARGO_BIN_EXE_meetpoint"))
