@@ -34,7 +34,7 @@ use case::Case;
 use pace::Pace;
 use runner::{Runner, variable};
 
-/// The cases of the default run. They include each deployment and each node network.
+/// The cases of `tests/run --all`. They include each deployment and each node network.
 const SUBSET: [&str; 7] = [
     "public/nat/block-udp-node-20s",
     "own-address/no-udp/kill-server-20s",
@@ -80,7 +80,7 @@ const REGRESSIONS: [&str; 11] = [
     "firefox:nginx/no-udp/kill-server-70s",
 ];
 
-/// Added to each time bound in the default run, which must also pass on slow and shared machines.
+/// Added to each time bound in the subsets, which must also pass on slow and shared machines.
 /// The other modes get no allowance.
 const SUBSET_ALLOWANCE: Duration = Duration::from_secs(20);
 
@@ -95,7 +95,7 @@ fn pace() -> Pace {
 }
 
 #[test]
-#[ignore = "would starve the other tests, so tests/run starts it before them"]
+#[ignore = "would starve the other tests: tests/run --only subset"]
 fn subset() {
     let cases = SUBSET.map(parse);
     Runner::new("combinations::subset", SUBSET_ALLOWANCE, Pace::Fixed(SUBSET.len())).run(cases.into());

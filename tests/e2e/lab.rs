@@ -12,7 +12,6 @@ mod direct;
 mod discover;
 mod documents;
 mod explain;
-mod faults;
 mod formation;
 mod guide;
 mod internet;

@@ -1,17 +1,21 @@
 //! End-to-end tests that run the binary on loopback. They need neither root nor extra tools.
 //!
 //! This program is a target of `meetpoint-cli`, so Cargo rebuilds the binary before it runs them.
+#![cfg(unix)]
 
-mod cli;
-#[cfg(target_os = "linux")]
-mod cluster;
-#[cfg(target_os = "linux")]
+mod basics;
 mod common;
-#[cfg(target_os = "linux")]
+
+// These tests use the binary with all add-ons.
+#[cfg(all(target_os = "linux", feature = "cluster"))]
+mod cli;
+#[cfg(all(target_os = "linux", feature = "cluster"))]
+mod cluster;
+#[cfg(all(target_os = "linux", feature = "cluster"))]
 mod compat;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "cluster"))]
 mod directory;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "cluster"))]
 mod loopback;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "cluster"))]
 mod publishing;

@@ -3,7 +3,7 @@
 //! Browsers need a lot of CPU time, so most of these tests only run with
 //! `tests/run --only browsers`.
 
-/// Declares a test for each browser. With `default`, the one for Chromium is part of every run.
+/// Declares a test for each browser. With `default`, the one for Chromium is not ignored.
 macro_rules! in_each_browser {
     ($test:ident) => {
         in_each_browser!(@ $test #[ignore = "tests/run --only browsers"]);

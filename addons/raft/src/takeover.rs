@@ -92,6 +92,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
     async fn leader_counts_as_exited_only_if_its_port_refuses() {
         let listener = TcpListener::bind("127.0.0.3:0").await.expect("a port");
         let leading = follower(1, &listener.local_addr().expect("its address").to_string());
@@ -101,6 +102,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
     async fn leader_counts_as_exited_if_its_port_closes_during_the_probe() {
         let listener = TcpListener::bind("127.0.0.4:0").await.expect("a port");
         let leading = follower(1, &listener.local_addr().expect("its address").to_string());

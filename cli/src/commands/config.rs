@@ -177,6 +177,7 @@ mod tests {
 
     /// A flag whose name ends in one of these words, or that has the URL of a receiver of notifications, is hidden like a secret.
     #[test]
+    #[cfg_attr(not(feature = "replication"), ignore = "needs the add-ons")]
     fn secrets_are_marked() {
         fn check(command: &Command) {
             for arg in command.get_arguments() {

@@ -1,6 +1,7 @@
 //! Tests for background task failures and for starting add-ons on first use.
 
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
+use meetpoint_test_support::lab::skip;
 use tokio::time::timeout;
 
 use crate::{ConnectError, Event, Events, Node};
@@ -38,6 +39,10 @@ async fn failed_task_ends_the_node_and_all_that_wait() {
 async fn add_ons_start_at_their_first_use_also_outside_the_runtime_and_after_the_end() {
     let data = tempfile::tempdir().unwrap();
     let server = Server::on_loopback(&data.path().join("data"), &[]);
+    if server.operate_here("GET", "/v1/clusters/default/logs", "").0 == 404 {
+        return skip("add_ons_start_at_their_first_use", "needs the add-ons");
+    }
+
     for has_left in [false, true] {
         let builder = Node::builder(server.url()).name(format!("left-{has_left}"));
         let node = builder.join_token(server.join_token()).start().await.unwrap();

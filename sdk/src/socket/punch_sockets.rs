@@ -195,6 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "exceeds the default limit for open files")]
     async fn closing_frees_the_socket_and_ends_its_reader() {
         let (stun, _stun) = mpsc::channel(1);
         let (punch_sockets, _quic) = PunchSockets::new(Arc::new(Egress::new(false)), stun);

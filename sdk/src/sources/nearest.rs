@@ -65,6 +65,7 @@ mod tests {
 
     /// One that answers, one that refuses, and one to which the user prefers both.
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
     async fn unresponsive_server_is_ranked_lower() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let there = listener.local_addr().unwrap();

@@ -14,6 +14,7 @@ use crate::schema::{misfit, resolve};
 const UPDATE: &str = "MEETPOINT_UPDATE";
 
 #[tokio::test]
+#[cfg_attr(not(feature = "replication"), ignore = "needs the add-ons")]
 async fn the_committed_contract_is_the_served_one() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../openapi.yaml");
     let generated = meetpoint_server::openapi_yaml();

@@ -382,6 +382,7 @@ async fn used_connection_outlasts_the_timeout_for_a_first_head() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "logs"), ignore = "needs the add-ons")]
 async fn client_that_sends_its_whole_body_first_gets_the_refusal() {
     let (server, _dir) = Running::fresh(&[]).await;
     for (path, len, status) in

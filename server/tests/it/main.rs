@@ -20,8 +20,10 @@ mod identity;
 mod lifecycle;
 mod limits;
 mod logins;
+#[cfg(feature = "logs")]
 mod logs;
 mod max_nodes;
+#[cfg(feature = "blocks")]
 mod messages;
 mod names;
 mod node;
@@ -33,6 +35,7 @@ mod paths;
 mod relay;
 mod relay_keys;
 mod rest;
+#[cfg(all(feature = "blocks", feature = "logs"))]
 mod rights;
 mod rotation;
 mod running;
@@ -41,6 +44,7 @@ mod schema;
 mod scoped_tokens;
 mod seed_relays;
 mod seeds;
+#[cfg(all(feature = "replication", target_os = "linux"))]
 mod servers;
 mod stun;
 mod upgrades;

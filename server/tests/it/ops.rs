@@ -74,6 +74,7 @@ async fn metrics_count_joins_requests_and_traffic() {
     check("meetpoint_sqlite_seconds_count{operation=\"write\"}", 1.0);
     check("meetpoint_http_requests_total{method=\"GET\",route=\"/v1/clusters\",status=\"2xx\"}", 1.0);
     check("meetpoint_http_requests_total{method=\"GET\",route=\"none\",status=\"4xx\"}", 1.0);
+    #[cfg(target_os = "linux")]
     check("process_resident_memory_bytes ", 1e6);
     check("meetpoint_data_free_bytes ", 1.0);
     check("meetpoint_draining ", 0.0);

@@ -148,11 +148,13 @@ async fn other_websites_cannot_join_an_open_cluster() {
         poll("/v1/control/receive").json(&json!({"received": 0, "wait_ms": 20_000})).send(http).await;
     assert!(received.text.contains("meetpoint origins add https://example.com"), "{received:?}");
 
-    let message = json!({"type": "node:announce", "data": {"join": {"name": "alice"}}});
-    let signed =
-        Signed::new(&node.key, UNIX_EPOCH.elapsed().unwrap().as_millis() as u64, message.to_string());
-    let announce = call(Method::POST, &format!("{CLUSTER}/peers/announce")).json(&json!(signed));
-    announce.header("origin", &own_url).send(http).await.assert_problem(403, "access_denied");
+    if cfg!(feature = "blocks") {
+        let message = json!({"type": "node:announce", "data": {"join": {"name": "alice"}}});
+        let signed =
+            Signed::new(&node.key, UNIX_EPOCH.elapsed().unwrap().as_millis() as u64, message.to_string());
+        let announce = call(Method::POST, &format!("{CLUSTER}/peers/announce")).json(&json!(signed));
+        announce.header("origin", &own_url).send(http).await.assert_problem(403, "access_denied");
+    }
 
     // Some WebSocket libraries send the server's URL as their origin.
     Control::open_with(http, &[("origin", &own_url)]).await.join(&node).await.unwrap();

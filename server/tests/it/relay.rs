@@ -1,14 +1,15 @@
 //! Relaying through the real sockets: two clients and a peer, from the challenge to the bytes.
 
+// These tests need several loopback addresses.
+#[cfg(target_os = "linux")]
 mod across;
+#[cfg(target_os = "linux")]
 mod over_streams;
 pub(crate) mod usage;
 
-use std::net::SocketAddr;
-
 use hyper::Method;
 use meetpoint_turn::credentials::mint;
-use meetpoint_turn::message::{CHANNEL_BIND, CREATE_PERMISSION, Class, Message};
+use meetpoint_turn::message::{CREATE_PERMISSION, Class, Message};
 use meetpoint_turn::{Secret, attr};
 use serde_json::{Value, json};
 use tokio::net::UdpSocket;
@@ -61,6 +62,7 @@ async fn peers_on_this_machine_are_refused() {
 
 /// RFC 8656, section 11.5: the client is notified if its peer is unreachable.
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn icmp_errors_are_passed_to_the_client() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let mut client = Client::new(server.info.stun[0].primary, dir.path(), "alice").await;

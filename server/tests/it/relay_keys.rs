@@ -55,6 +55,7 @@ async fn relays(client: &mut Client, peer: &UdpSocket) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_new_secret_interrupts_nobody() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let peer = UdpSocket::bind("127.0.0.2:0").await.unwrap();

@@ -103,7 +103,7 @@ async fn events_tickets_and_relay_users_are_confined_to_the_cluster() {
     assert!(all.text.contains("stranger"), "{all:?}");
     assert!(own.status == 200 && !own.text.contains("stranger"), "{own:?}");
     for (path, may) in [
-        ("/v1/clusters/fleet/messages?", true),
+        ("/v1/clusters/fleet/messages?", cfg!(feature = "blocks")),
         ("/v1/clusters/default/messages?", false),
         ("/messages?", false),
         ("/v1/events?cluster=default&", false),

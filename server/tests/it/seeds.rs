@@ -245,6 +245,7 @@ async fn whether_relayed_nodes_are_kept_is_remembered() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn servers_verify_each_others_seed_keys() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let home = Running::start(asking(dirs[0].path(), &[])).await.unwrap();
@@ -286,6 +287,7 @@ async fn servers_verify_each_others_seed_keys() {
 
 /// A proxy that speaks TLS for the server, and one that does nothing but pass bytes on.
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn forwarding_proxy_cannot_use_a_servers_proof() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let home = Running::start(asking(dirs[0].path(), &[])).await.unwrap();
@@ -342,6 +344,7 @@ async fn seed_token(server: &Running) -> JoinToken {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_server_registers_itself_as_its_flags_say() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let home = Running::start(asking(dirs[0].path(), &[])).await.unwrap();

@@ -13,6 +13,7 @@ fn request(id: u8) -> Vec<u8> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn every_listener_answers() {
     let flags = ["--stun", "127.0.0.1:0,127.0.0.2:0"];
     let (server, _dir) = Running::fresh(&flags).await;

@@ -1,5 +1,4 @@
 //! When stdout or stderr can't be written, commands end quietly and the server keeps serving.
-#![cfg(target_os = "linux")]
 
 use std::fs::{File, read_to_string};
 use std::io::{BufRead, BufReader, PipeReader, PipeWriter, Read, Write, pipe};

@@ -1,6 +1,5 @@
 //! The running binary: durability while it is killed or backed up, restoration, reloading, draining, and the
 //! operator's commands.
-#![cfg(target_os = "linux")]
 
 mod access;
 mod backup;

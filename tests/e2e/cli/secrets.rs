@@ -1,5 +1,4 @@
 //! No message has a secret, wherever people put one: in files, flags, variables, the configuration file and requests.
-#![cfg(target_os = "linux")]
 
 use std::path::Path;
 use std::process::Command;

@@ -1,5 +1,4 @@
 //! Printed lines and completions in real shells.
-#![cfg(target_os = "linux")]
 
 use std::fs::{self, File};
 use std::process::Command;

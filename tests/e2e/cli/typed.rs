@@ -1,5 +1,4 @@
 //! Settings as people type them.
-#![cfg(unix)]
 
 use std::fs::{self, File};
 use std::process::Command;

@@ -1,5 +1,4 @@
 //! `docker/meetpoint.service`, and the exit codes on which it relies.
-#![cfg(target_os = "linux")]
 
 use std::net::TcpListener;
 use std::process::Command;

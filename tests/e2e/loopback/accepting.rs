@@ -8,7 +8,7 @@ use meetpoint_test_support::binary::meetpoint;
 use meetpoint_test_support::command::succeeds;
 
 use super::lifetimes::with_server;
-use super::sdk::{builder, start};
+use crate::basics::sdk::{builder, start};
 use crate::common::nodes::{connect, echo};
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::lifetimes::with_server;
-use super::sdk::{builder, start};
+use crate::basics::sdk::{builder, start};
 use crate::common::nodes::{connect, expect_event};
 
 /// One node's ends of a QUIC stream and of a dialed stream.

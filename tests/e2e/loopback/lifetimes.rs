@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-use super::sdk::{builder, pair, serve, start};
+use crate::basics::sdk::{builder, pair, serve, start};
 use crate::common::nodes::echo;
 
 pub(super) async fn with_server(test: impl AsyncFnOnce(&Server)) {

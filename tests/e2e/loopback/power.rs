@@ -5,7 +5,7 @@ use meetpoint_test_support::binary::STEP_TIMEOUT;
 use meetpoint_test_support::poll::POLL_INTERVAL;
 use tokio::time::{sleep, timeout};
 
-use super::sdk::{builder, pair, serve, start};
+use crate::basics::sdk::{builder, pair, serve, start};
 use crate::common::nodes::echo;
 
 async fn until(what: &str, condition: impl AsyncFn() -> bool) {

@@ -7,7 +7,7 @@ use meetpoint::{CloseReason, Node};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::runtime::{Builder, Runtime};
 
-use super::sdk::{builder, serve, start};
+use crate::basics::sdk::{builder, serve, start};
 use crate::common::nodes::soon;
 
 const LEN: usize = 30_000;

@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use crate::loopback::identity::operate;
+use crate::basics::identity::operate;
 use crate::loopback::survival::{assert_echoes, echo};
 
 fn new_secret(server: &Server) -> String {

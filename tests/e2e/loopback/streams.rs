@@ -13,7 +13,7 @@ use meetpoint::PeerIdentity;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::lifetimes::{INITIAL_WINDOW, with_server};
-use super::sdk::{builder, pair, serve, start};
+use crate::basics::sdk::{builder, pair, serve, start};
 use crate::common::nodes::echo;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,8 +3,8 @@
 //! Three unoptimised servers need a good part of a core to keep their leader. Tests with similar
 //! names start together, and on a slow machine their elections would never finish.
 //!
-//! This limit applies to `cargo test`. Nextest starts a process for each test, and applies the test
-//! group `replicated` of `.config/nextest.toml` instead.
+//! This limit applies to `cargo test`. Nextest starts a process for each test, and applies the
+//! weights in `.config/nextest.toml` instead.
 
 use std::cell::OnceCell;
 use std::num::NonZeroUsize;

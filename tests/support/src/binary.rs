@@ -8,8 +8,11 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use meetpoint_lab::{Host, Lab, Process, ProcessError, SERVER_ADDRS};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+#[cfg(unix)]
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use serde_json::Value;
 
 /// Timeout for everything that should happen at once, on a busy machine.
@@ -51,6 +54,7 @@ fn built(name: &str) -> PathBuf {
 }
 
 /// Sends a signal to a child process of the test.
+#[cfg(unix)]
 pub fn send_signal(pid: u32, signal: Signal) {
     kill(Pid::from_raw(pid.cast_signed()), signal).expect("the process exists");
 }

@@ -13,7 +13,7 @@ pub const MAX_SDK_CRATES: [usize; 2] = [105, 212];
 /// Returns the distinct lines that `cargo tree` prints in `dir` with these arguments.
 pub fn tree(dir: &Path, args: &[&str]) -> BTreeSet<String> {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(["tree", "--locked", "--offline", "--prefix", "none"]).args(args).current_dir(dir);
+    command.args(["tree", "--locked", "--prefix", "none"]).args(args).current_dir(dir);
     let output = command.output().expect("cargo runs");
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 

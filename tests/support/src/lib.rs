@@ -5,31 +5,28 @@
 )]
 
 pub mod address;
-#[cfg(target_os = "linux")]
 pub mod binary;
 pub mod browser;
 #[cfg(target_os = "linux")]
 pub mod capture;
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
 pub mod command;
 pub mod dependencies;
 #[cfg(all(target_os = "linux", feature = "harness"))]
 pub mod harness;
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
 pub mod lab;
 pub mod line;
 #[cfg(target_os = "linux")]
 pub mod networks;
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
 pub mod passes;
-#[cfg(target_os = "linux")]
 pub mod poll;
-#[cfg(target_os = "linux")]
 pub mod port;
 pub mod rng;
 #[cfg(target_os = "linux")]
 mod rules;
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
 pub mod small_disk;
 #[cfg(target_os = "linux")]
 pub mod ssh;

@@ -4,16 +4,16 @@
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::ops::Range;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 use parking_lot::Mutex;
 
 /// Ports below Linux's default ephemeral range, which begins at 32768: the kernel assigns none of them by itself.
 const PORTS: Range<u16> = 21_000..30_000;
 
-/// One abstract Unix socket for each reserved port. Its name is the lock that other test programs see, and ends with this process.
-static RESERVATIONS: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
+/// A port is reserved by binding the UDP port this far below it, which other processes can see.
+const RESERVATION_OFFSET: u16 = 10_000;
+
+static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
 /// Returns a port that is free for TCP and UDP. No other caller gets it, in any process, while this process runs.
 pub fn free_port() -> u16 {
@@ -26,8 +26,9 @@ pub fn free_ports(count: u16) -> u16 {
 }
 
 fn reserve(port: u16) -> bool {
-    let name = SocketAddr::from_abstract_name(format!("meetpoint-tests-port-{port}")).expect("a short name");
-    let Ok(reservation) = UnixDatagram::bind_addr(&name) else { return false };
+    let Ok(reservation) = UdpSocket::bind((Ipv4Addr::LOCALHOST, port - RESERVATION_OFFSET)) else {
+        return false;
+    };
     RESERVATIONS.lock().push(reservation);
     let addr = (Ipv4Addr::LOCALHOST, port);
     TcpListener::bind(addr).is_ok() && UdpSocket::bind(addr).is_ok()

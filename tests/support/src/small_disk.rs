@@ -2,30 +2,41 @@
 
 use std::path::Path;
 
-use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
-
-/// More than the server wants to be free, and little enough to be filled quickly.
-const SIZE: &str = "size=24m";
+use crate::lab::skip;
 
 /// Runs a function with a small private disk mounted on `dir`. The mount belongs to the thread that made it, and to the threads that it
 /// starts.
 pub fn on_a_small_disk(dir: &Path, run: impl FnOnce() + Send) {
-    let mounted = || -> nix::Result<()> {
-        unshare(CloneFlags::CLONE_FS | CloneFlags::CLONE_NEWNS)?;
-        let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
-        mount(None::<&str>, "/", None::<&str>, private, None::<&str>)?;
-        mount(Some("small"), dir, Some("tmpfs"), MsFlags::empty(), Some(SIZE))
-    };
+    let name = std::thread::current().name().unwrap_or_default().to_owned();
+
     std::thread::scope(|scope| {
-        let test = scope.spawn(|| match mounted() {
+        let test = scope.spawn(|| match mount_privately(dir) {
             Ok(()) => run(),
-            Err(error) => eprintln!("skipped: a mount of its own wants root ({error})"),
+            Err(error) => skip(&name, &format!("mounting a small disk requires root on Linux ({error})")),
         });
         if let Err(panic) = test.join() {
             std::panic::resume_unwind(panic);
         }
     });
+}
+
+#[cfg(target_os = "linux")]
+fn mount_privately(dir: &Path) -> nix::Result<()> {
+    use nix::mount::{MsFlags, mount};
+    use nix::sched::{CloneFlags, unshare};
+
+    /// This is more than the free space that the server requires, but still fills quickly.
+    const SIZE: &str = "size=24m";
+
+    unshare(CloneFlags::CLONE_FS | CloneFlags::CLONE_NEWNS)?;
+    let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
+    mount(None::<&str>, "/", None::<&str>, private, None::<&str>)?;
+    mount(Some("small"), dir, Some("tmpfs"), MsFlags::empty(), Some(SIZE))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn mount_privately(_dir: &Path) -> nix::Result<()> {
+    Err(nix::Error::ENOSYS)
 }
 
 /// Takes all the space there is.

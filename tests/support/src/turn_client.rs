@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Mutex;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use meetpoint_turn::credentials::{PasswordAlgorithm, long_term_key, mint};
 use meetpoint_turn::frame::frame_len;
@@ -14,8 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
-/// Longer than any answer on loopback takes, and short enough to notice a lost datagram.
-pub const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::binary::STEP_TIMEOUT;
 /// UDP between relay and peer, which each Allocate asks for.
 pub const TRANSPORT: (u16, &[u8]) = (attr::REQUESTED_TRANSPORT, &[17, 0, 0, 0]);
 

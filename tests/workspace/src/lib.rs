@@ -1,4 +1,4 @@
-//! Makes `cargo build`, `cargo run` and `cargo test` share one build of all dependencies.
+//! Makes the builds of the core, the tests and the whole workspace share their dependencies.
 //!
 //! Dev-dependencies enable further features, such as Tokio's `test-util`. Cargo would therefore
 //! compile Tokio and everything that uses it a second time for tests and examples. This crate is a

@@ -2,6 +2,7 @@
 
 mod copies;
 mod crash;
+#[cfg(target_os = "linux")]
 mod full_disk;
 mod model;
 mod replicas;

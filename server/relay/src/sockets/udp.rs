@@ -172,6 +172,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
     fn two_addresses_get_the_same_two_free_ports() {
         let addrs = ["127.0.0.1:0".parse().unwrap(), "127.0.0.2:0".parse().unwrap()];
         let sockets = bind_stun(&addrs, 0, NonZeroU8::MIN).unwrap();

@@ -1,7 +1,9 @@
 //! Relaying over UDP, TCP and TLS.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
+use meetpoint_turn::message::CHANNEL_BIND;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 

@@ -53,6 +53,7 @@ fn arguments(words: &[String]) -> Option<Vec<String>> {
     let words = &words[before..];
     let own = match words.first()?.as_str() {
         "meetpoint" => &words[1..],
+        "cargo" if words.get(1)? == "meetpoint" => &words[2..],
         "cargo" => after_cargo(words)?,
         _ => return None,
     };
@@ -204,6 +205,7 @@ fn invalid_command_lines_are_detected() {
     check("$ meetpoint node --rendezvous https://203.0.113.10:8080", true, true);
     check("$ meetpoint node --rendezvous https://203.0.113.10:8080 ...", true, false);
     check("$ X=1 meetpoint node --name a --rendezvous $URL --fingerprint ... --ech", true, true);
+    check("$ cargo meetpoint demo --onse", true, true);
     check("$ cargo run -- demo --once | tee file", true, false);
     check("$ meetpoint node --fingerprint ... --name a --seed NAME@HOST:PORT", true, false);
     check("$ meetpoint nodes [OPTIONS]", true, false);

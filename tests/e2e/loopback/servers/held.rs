@@ -2,7 +2,6 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::Command;
 use std::time::Duration;
 
 use meetpoint::sources::SeedFile;
@@ -40,13 +39,6 @@ async fn two_nodes(servers: &Servers) -> [(Node, Events); 2] {
         let events = node.events();
         (node, events)
     })
-}
-
-/// Raises the CPU priority of this thread and of the processes that it starts, if that is permitted.
-fn raise_priority() {
-    let Ok(thread) = std::fs::read_link("/proc/thread-self") else { return };
-    let id = thread.file_name().expect("the thread's id");
-    let _ = Command::new("renice").args(["-n", "-10", "-p"]).arg(id).output();
 }
 
 /// Waits for the node's next presence, which has to begin on the same connection.
@@ -116,9 +108,6 @@ async fn a_connect_waits_for_a_peer_of_the_lost_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_stays_while_its_server_is_alone_and_when_a_majority_is_back() {
-    // The remaining server has five seconds to start its read-only service before it closes the
-    // connections that it holds. An unoptimised server misses that limit on an overloaded machine.
-    raise_priority();
     let mut servers = three();
     let [(alice, mut events), _] = two_nodes(&servers).await;
     // The leader goes first. Were it the last, it might hand over to the server that stays.

@@ -9,9 +9,7 @@ use parking_lot::Mutex;
 
 /// Names the one history that `replay` runs.
 const SEED_VARIABLE: &str = "MEETPOINT_SIM_SEED";
-/// Sets the number of histories, for a longer run.
-const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
-const DEFAULT_HISTORIES: u64 = 1_000;
+const ALL_HISTORIES: u64 = 1_000;
 /// The number of histories within which each of the model's mistakes must be detected.
 const FLAWED_HISTORIES: u64 = 150;
 
@@ -69,7 +67,7 @@ fn run_histories(histories: u64, flaw: Flaw, enough: usize) -> (Vec<(u64, String
 
 #[test]
 fn random_histories_match_the_model() {
-    let histories = std::env::var(CASES_VARIABLE).map_or(DEFAULT_HISTORIES, |n| n.parse().expect("a number"));
+    let histories = crate::seed_count(ALL_HISTORIES);
     let start = Instant::now();
     let (found, outcomes) = run_histories(histories, Flaw::None, usize::MAX);
     println!("{histories} histories in {:.2?}", start.elapsed());
@@ -77,7 +75,7 @@ fn random_histories_match_the_model() {
     assert!(found.is_empty(), "{} histories diverge: {seeds:?}; the first:\n{}", found.len(), found[0].1);
     let missing: Vec<&str> =
         OUTCOMES.iter().copied().filter(|outcome| !outcomes.contains(*outcome)).collect();
-    assert!(missing.is_empty() || histories < DEFAULT_HISTORIES, "{missing:?} never happened");
+    assert!(missing.is_empty() || histories < ALL_HISTORIES, "{missing:?} never happened");
 }
 
 /// The comparison works: each deliberate mistake in the model makes some history diverge.

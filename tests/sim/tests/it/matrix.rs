@@ -20,9 +20,7 @@ use meetpoint_sim::world::{Conditions, Node, ServerLocation, World};
 use meetpoint_test_support::rng::SeededRng;
 use parking_lot::Mutex;
 
-/// Sets the number of cases in a cell, for a longer run.
-const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
-const DEFAULT_CASES: u64 = 12;
+const ALL_CASES: u64 = 12;
 /// All round trips of a clear case.
 const ROUND_TRIP: Duration = Duration::from_millis(50);
 /// Timeout for both nodes to discover their NATs.
@@ -148,14 +146,14 @@ impl Cell {
 type Matrix = BTreeMap<[Nat; 2], Cell>;
 
 fn run(quality: LinkQuality) -> Matrix {
-    let cases = std::env::var(CASES_VARIABLE).map_or(DEFAULT_CASES, |n| n.parse().expect("a number"));
+    let cases = crate::seed_count(ALL_CASES);
     let pairs: Vec<[Nat; 2]> = Nat::ALL.iter().flat_map(|a| Nat::ALL.map(|b| [*a, b])).collect();
     let (next, matrix) = (AtomicUsize::new(0), Mutex::new(Matrix::new()));
     let work = || {
         while let Some(&pair) = pairs.get(next.fetch_add(1, Ordering::Relaxed)) {
             let mut cell = Cell::default();
             // A cell in which no direct path is possible needs few cases.
-            let cases = if verdict(pair) == Verdict::Relay { cases.min(DEFAULT_CASES) } else { cases };
+            let cases = if verdict(pair) == Verdict::Relay { cases.min(ALL_CASES) } else { cases };
             for seed in 0..cases {
                 let outcome = play(pair, quality, seed);
                 cell.cases += 1;

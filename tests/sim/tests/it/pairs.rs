@@ -13,9 +13,7 @@ use meetpoint_sim::world::{Conditions, ServerLocation, World};
 
 /// Names the one case that `replay` runs.
 const SEED_VARIABLE: &str = "MEETPOINT_SIM_SEED";
-/// Sets the number of seeds, for a longer run.
-const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
-const DEFAULT_CASES: u64 = 3_000;
+const ALL_CASES: u64 = 3_000;
 
 fn complain(case: &Case, faults: &[String]) -> String {
     format!(
@@ -27,7 +25,7 @@ fn complain(case: &Case, faults: &[String]) -> String {
 /// Runs the seeds from 0 on two threads, and prints how fast.
 #[test]
 fn random_cases_have_no_faults() {
-    let cases = std::env::var(CASES_VARIABLE).map_or(DEFAULT_CASES, |n| n.parse().expect("a number"));
+    let cases = crate::seed_count(ALL_CASES);
     let (next, datagrams) = (AtomicU64::new(0), AtomicU64::new(0));
     let start = Instant::now();
     let play = || {

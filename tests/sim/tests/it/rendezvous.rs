@@ -12,9 +12,7 @@ use meetpoint_sim::nats::Nat;
 use meetpoint_sim::world::{Conditions, ServerLocation, World};
 use meetpoint_test_support::rng::SeededRng;
 
-/// Sets the number of seeds, for a longer run.
-const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
-const DEFAULT_CASES: u64 = 200;
+const ALL_CASES: u64 = 200;
 /// The NATs with endpoint-independent mapping, so that every pair of them can meet.
 const NATS: [Nat; 6] = [
     Nat::FullCone,
@@ -103,7 +101,7 @@ fn play(seed: u64) -> Result<Duration, String> {
 
 #[test]
 fn pairs_meet_while_the_server_is_dead() {
-    let cases = std::env::var(CASES_VARIABLE).map_or(DEFAULT_CASES, |n| n.parse().expect("a number"));
+    let cases = crate::seed_count(ALL_CASES);
     let outcomes: Vec<_> = (0..cases).map(play).collect();
     let faults: Vec<&String> = outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).collect();
     assert!(faults.is_empty(), "{} of {cases}: {faults:#?}", faults.len());

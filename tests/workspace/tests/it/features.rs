@@ -15,13 +15,35 @@ fn package(line: &str) -> &str {
     line.split(" [").next().unwrap_or(line)
 }
 
-#[test]
-fn tests_enable_no_features_that_a_plain_build_lacks() {
-    let build = features(&["--edges", "normal,no-proc-macro"]);
-    let test = features(&["--edges", "normal,dev,no-proc-macro"]);
+/// Returns the arguments with which `cargo test-core` selects its packages and features.
+fn core_selection() -> Vec<&'static str> {
+    let words: Vec<_> = include_str!("../../../../.cargo/config.toml").split_whitespace().collect();
+    let packages = words.windows(2).filter(|pair| pair[0] == "-p").flatten().copied();
+
+    packages.chain(["--no-default-features"]).collect()
+}
+
+/// Returns the crates that a build and the tests after it compile with different features.
+fn rebuilt(build: &[&str], test: &[&str]) -> Vec<String> {
+    let build = features(&[build, &["--edges", "normal,no-proc-macro"]].concat());
+    let test = features(&[test, &["--edges", "normal,dev,no-proc-macro"]].concat());
 
     let built: BTreeSet<_> = build.iter().map(|line| package(line)).collect();
-    let rebuilt: Vec<_> = test.difference(&build).filter(|line| built.contains(package(line))).collect();
+    test.difference(&build).filter(|line| built.contains(package(line))).cloned().collect()
+}
+
+#[test]
+fn tests_enable_no_features_that_a_plain_build_lacks() {
+    let rebuilt = rebuilt(&[], &[]);
+    assert!(rebuilt.is_empty(), "enable these features in tests/workspace/Cargo.toml: {rebuilt:#?}");
+}
+
+#[test]
+fn the_core_tests_reuse_the_build_of_the_demo() {
+    let mut rebuilt = rebuilt(&["--no-default-features"], &core_selection());
+
+    // This default member is not part of the demo.
+    rebuilt.retain(|line| !line.starts_with("meetpoint-cluster "));
     assert!(rebuilt.is_empty(), "enable these features in tests/workspace/Cargo.toml: {rebuilt:#?}");
 }
 

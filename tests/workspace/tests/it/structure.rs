@@ -367,8 +367,11 @@ fn each_crate_has_at_most_one_test_program() {
     cargo.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]).current_dir(repository());
     let metadata: Value = serde_json::from_slice(&cargo.output().unwrap().stdout).unwrap();
     for package in metadata["packages"].as_array().unwrap() {
-        let expected: &[&str] =
-            if package["name"] == "meetpoint-cli" { &["e2e", "privileged"] } else { &["it"] };
+        let expected: &[&str] = match package["name"].as_str() {
+            Some("meetpoint-cli") => &["e2e", "privileged"],
+            Some("meetpoint-workspace") => &["it", "summary"],
+            _ => &["it"],
+        };
         for target in
             package["targets"].as_array().unwrap().iter().filter(|target| target["kind"][0] == "test")
         {

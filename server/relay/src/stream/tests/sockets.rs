@@ -192,6 +192,7 @@ fn a_transport_that_is_off_has_no_listener() {
 
 /// The XOR-MAPPED-ADDRESS that a client behind a proxy is told is its own.
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn proxies_name_the_client() {
     let rig = Rig::new(Ipv4Addr::LOCALHOST);
     let ask = async |from: [u8; 4]| {

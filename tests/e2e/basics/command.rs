@@ -6,7 +6,7 @@ use meetpoint_test_support::binary::{Node, Server, meetpoint};
 use meetpoint_test_support::port::free_port;
 use serde_json::Value;
 
-use crate::loopback::identity::operate;
+use crate::basics::identity::operate;
 
 fn run(args: &[&str]) -> Output {
     Command::new(meetpoint()).args(args).output().expect("the binary runs")

@@ -1,4 +1,5 @@
 //! Servers that have one registry lose nothing, whatever happens to one of them.
+#![cfg(target_os = "linux")]
 
 use std::time::Duration;
 

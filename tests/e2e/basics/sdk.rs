@@ -22,20 +22,20 @@ const RECONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a log line, which comes long before the start gives up after 30 s.
 const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) fn builder(server: &Server, name: &str) -> Builder {
+pub(crate) fn builder(server: &Server, name: &str) -> Builder {
     let backoff = (Duration::from_millis(50), Duration::from_millis(500));
     Node::builder(server.url()).name(name).join_token(server.join_token()).backoff(backoff.0, backoff.1)
 }
 
-pub(super) async fn start(server: &Server, name: &str) -> Node {
+pub(crate) async fn start(server: &Server, name: &str) -> Node {
     builder(server, name).start().await.unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-pub(super) fn serve(data: &Path) -> Server {
+pub(crate) fn serve(data: &Path) -> Server {
     Server::on_loopback(&data.join("data"), &[])
 }
 
-pub(super) async fn pair(server: &Server) -> (Node, Node, Connection, Connection) {
+pub(crate) async fn pair(server: &Server) -> (Node, Node, Connection, Connection) {
     let (alice, bob) = (start(server, "alice").await, start(server, "bob").await);
     let (to_bob, to_alice) = tokio::join!(alice.connect_when_present("bob"), bob.accept());
     (alice, bob, to_bob.expect("a connection"), to_alice.expect("a connection"))
