@@ -41,10 +41,14 @@ def build_library(release: Release, system: System, crate: str, directory: Path)
 
 
 def clippy(system: System) -> None:
-    """Lints the program and all of our crates below it. This links nothing, so it needs no SDK of Apple's."""
+    """Lints the program and the crates that it uses, and for macOS also their tests.
+
+    This links nothing, so it does not need Apple's SDK.
+    """
     command = ["cargo", "clippy"] if system.os == "windows" else ["cargo-zigbuild", "clippy"]
     env = toolchain(system, system.target)
-    run(*command, "--locked", "--package", "meetpoint-cli", "--target", system.target, "--", "-D", "warnings", env=env)
+    selection = ["--lib", "--bins", "--tests"] if system.os == "macos" else ["--package", "meetpoint-cli"]
+    run(*command, "--locked", *selection, "--target", system.target, "--", "-D", "warnings", env=env)
 
 
 @functools.cache
