@@ -34,11 +34,11 @@ const PLACEHOLDERS: [(&str, &str); 8] = [
     ("docker compose --file docker/compose.yaml up --detach", "meetpoint serve"),
     ("docker cp meetpoint:/data/", "tar -cf - "),
     ("-token - |", "-token |"),
-    ("cargo run --example ", "examples/"),
+    ("cargo example ", "examples/"),
     ("203.0.113.", "20.0.0."),
     ("mpj1...", "$(cat meetpoint-data/join-token)"),
     ("--fingerprint ...", "--fingerprint $(sed -n 's/^fingerprint //p' said-* | tail -n 1)"),
-    ("cargo run --", "meetpoint"),
+    ("cargo meetpoint", "meetpoint"),
 ];
 
 /// The addresses of the machine, as the documents have them.
