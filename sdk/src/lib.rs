@@ -152,6 +152,7 @@
 // - `network`: The filter for all outgoing traffic, discovery of local addresses, routers and NAT
 //   behavior, and a minimal HTTP client.
 // - `key`: The node's identity.
+// - `limits`: Counters and warnings for the limits that the node reaches.
 // - `clock`: Detection of changes to the system clock.
 // - `tasks`: Supervision of background tasks, and the runtimes on which they run.
 // - `trace`: OpenTelemetry spans.
@@ -178,6 +179,7 @@ mod driver;
 #[doc(hidden)]
 pub mod fuzzing;
 mod key;
+mod limits;
 mod network;
 mod node;
 #[cfg_attr(not(feature = "portmap"), path = "portmap/none.rs")]

@@ -224,6 +224,13 @@ impl Agent {
         self
     }
 
+    /// Sets the maximum number of peers.
+    #[must_use]
+    pub fn with_max_peers(mut self, max_peers: usize) -> Self {
+        self.env.max_peers = max_peers;
+        self
+    }
+
     /// The peer's name in its certificate, if this node was introduced to the peer and may still have a path to it.
     #[must_use]
     pub fn peer_name(&self, peer: &NodeId) -> Option<&NodeName> {

@@ -1,6 +1,7 @@
 //! The agent's configuration, inputs, outputs and events.
 
 mod lease;
+mod limit;
 mod power;
 mod room;
 
@@ -23,6 +24,7 @@ use meetpoint_proto::{
 
 use crate::data_channel::{DataChannelCommand, DataChannelEvent, DataChannelId};
 pub use lease::{LeaseNews, LeaseWish};
+pub use limit::{DEFAULT_MAX_PEERS, Limit};
 pub use power::Power;
 pub use room::RoomNews;
 
@@ -414,6 +416,8 @@ pub enum Input<'a> {
 /// An action that the shell has to carry out.
 #[derive(Debug)]
 pub enum Output {
+    /// Count and log that the node has reached a limit.
+    LimitReached(Limit),
     /// Open the control connection to a rendezvous (closing any former one).
     OpenControl {
         /// The server's number, in the order of [`Agent::with_servers`](crate::Agent::with_servers) and then of [`Input::Server`].

@@ -14,7 +14,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use web_time::{Duration, Instant};
 
-use crate::api::{AllocationId, Config, Event, Output, Socket, StreamId};
+use crate::api::{AllocationId, Config, DEFAULT_MAX_PEERS, Event, Output, Socket, StreamId};
 use crate::counters::Counters;
 use crate::keepalive::Keepalive;
 use crate::route::Route;
@@ -24,6 +24,8 @@ pub(crate) use quiet::QuietPeriod;
 /// The environment that all parts of the agent share.
 pub(crate) struct Env {
     pub(crate) config: Config,
+    /// The configured number of peers, from which the other table sizes are derived.
+    pub(crate) max_peers: usize,
     pub(crate) counters: Counters,
     pub(crate) rng: ChaCha20Rng,
     /// Names this process to servers; made with the first hello.
@@ -90,6 +92,7 @@ impl Env {
         let rng = ChaCha20Rng::from_seed(seed);
         Self {
             config,
+            max_peers: DEFAULT_MAX_PEERS,
             counters: Counters::default(),
             rng,
             instance: None,

@@ -84,9 +84,9 @@ mod testing;
 
 pub use agent::{Agent, Serving};
 pub use api::{
-    AllocationId, BackoffConfig, Base, CandidatePair, Channel, Config, DataLoss, Ended, Event, Input,
-    Interface, LeaseNews, LeaseWish, Output, Path, PathKind, Power, RoomNews, ServerRank, Socket, StreamId,
-    StreamTransport, Trial, UNKNOWN_SERVER_IP,
+    AllocationId, BackoffConfig, Base, CandidatePair, Channel, Config, DEFAULT_MAX_PEERS, DataLoss, Ended,
+    Event, Input, Interface, LeaseNews, LeaseWish, Limit, Output, Path, PathKind, Power, RoomNews,
+    ServerRank, Socket, StreamId, StreamTransport, Trial, UNKNOWN_SERVER_IP,
 };
 pub use counters::Counters;
 pub use netcheck::{NatCheck, NatCheckStep};

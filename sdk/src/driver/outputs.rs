@@ -63,6 +63,7 @@ impl Driver {
                 Output::OpenStream { stream, to, transport } => self.open_stream(stream, to, transport),
                 Output::CloseStream { stream } => self.parts.mux.streams().close(stream),
                 Output::DataChannel { peer, id, command } => self.command_data_channel(peer, id, command),
+                Output::LimitReached(limit) => self.parts.mux.limits.reached(limit),
                 Output::Channel { pair, channel } => self.parts.mux.paths().set_channel(pair, channel),
                 Output::Path { peer, path } => {
                     self.path(peer, path);

@@ -47,6 +47,7 @@ use super::pieces::Pieces;
 use super::punch_sockets::{PunchSockets, ReceivedDatagram};
 use super::receive::MAX_READ_FAILURES;
 use super::relay::{self, ReceiveQueue, StreamQueues};
+use crate::limits::LimitLog;
 use crate::network::egress::Egress;
 use crate::network::udp::SockRef;
 
@@ -98,6 +99,7 @@ pub(crate) struct Mux {
     arrived: Mutex<mpsc::Receiver<ReceivedDatagram>>,
     egress: Arc<Egress>,
     counters: Counters,
+    pub(crate) limits: Arc<LimitLog>,
     /// Packets that did not fit into the buffer in which they arrived: from a relay, or in pieces.
     relayed: ReceiveQueue,
     early: EarlyPackets,
@@ -154,6 +156,7 @@ impl Mux {
             stun: sender,
             egress,
             counters: Counters::default(),
+            limits: Arc::default(),
             relayed: ReceiveQueue::default(),
             early: EarlyPackets::default(),
             head_starts: HeadStarts::default(),

@@ -45,6 +45,7 @@ impl World {
                 // Each node knows one server.
                 Output::TryServer { .. } => self.violations.push("a trial of no other server".to_owned()),
                 Output::CloseControl => self.close_control(index),
+                Output::LimitReached(_) => {}
                 Output::SendControl(message) => self.send_to_server(index, message),
                 output
                 @ (Output::OpenStream { .. } | Output::CloseStream { .. } | Output::Channel { .. }) => {

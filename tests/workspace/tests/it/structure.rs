@@ -115,7 +115,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "sdk/src",
         &[
-            "clock key tasks trace",
+            "clock key limits tasks trace",
             "network",
             "server socket",
             "portmap quic sources",

@@ -1,0 +1,38 @@
+//! The limits of a node that ordinary use can reach.
+
+/// The number of peers that a node accepts unless it is configured otherwise.
+pub const DEFAULT_MAX_PEERS: usize = 16_384;
+
+/// A limit that a node can reach.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Limit {
+    /// The peers to which the node has a path, or is looking for one.
+    Peers,
+    /// The peers that the node can reach through one relay.
+    RelayedPeers,
+    /// The received data that the application has not read yet.
+    ReceiveBudget,
+}
+
+impl Limit {
+    /// Returns the name of the limit in logs and in the manual.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Peers => "max_peers",
+            Self::RelayedPeers => "relayed_peers",
+            Self::ReceiveBudget => "receive_budget",
+        }
+    }
+
+    /// Returns the effect of reaching the limit, and how to avoid it.
+    #[must_use]
+    pub const fn advice(self) -> &'static str {
+        match self {
+            Self::Peers => "new peers are rejected; raise `max_peers`",
+            Self::RelayedPeers => "the relay cannot carry more peers of this node",
+            Self::ReceiveBudget => "peers must wait; read or close unused streams, or raise `receive_budget`",
+        }
+    }
+}
