@@ -101,7 +101,9 @@ typedef enum meetpoint_close_reason {
     /* One side violated the protocol. */
     MEETPOINT_REASON_PROTOCOL_VIOLATION = 13,
     /* The peer has no record of the connection, usually because it gave up during an outage. */
-    MEETPOINT_REASON_RESET = 14
+    MEETPOINT_REASON_RESET = 14,
+    /* Unread data used up the receive budget of one side. */
+    MEETPOINT_REASON_OVER_BUDGET = 15
 } meetpoint_close_reason;
 
 typedef struct meetpoint_node meetpoint_node;

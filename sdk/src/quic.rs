@@ -20,17 +20,13 @@
 //! frames](crate::socket::jumbo). If such a connection moves to another path, its large packets may
 //! be [fragmented](crate::socket::pieces).
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::NodeId;
 use quinn::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
-use quinn::{
-    ClientConfig, Connection, Endpoint, MtuDiscoveryConfig, ServerConfig, TransportConfig,
-    ValidationTokenConfig, VarInt,
-};
+use quinn::{ClientConfig, Connection, Endpoint, ServerConfig, ValidationTokenConfig};
 use rustls::sign::CertifiedKey;
 use thiserror::Error;
 use tokio::sync::Notify;
@@ -38,7 +34,7 @@ use tokio::sync::Notify;
 use crate::key::NodeKey;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::socket::batch::BatchingRuntime;
-use crate::socket::jumbo::{BASE_PACKET_LEN, JUMBO_PACKET_LEN};
+use crate::socket::jumbo::JUMBO_PACKET_LEN;
 use crate::socket::mux::Mux;
 use crate::socket::paths::{PathTable, SyntheticAddr};
 use crate::tasks::Runtimes;
@@ -46,11 +42,11 @@ use crate::tasks::Runtimes;
 mod abort;
 mod acceptor;
 pub(crate) mod allowlist;
-mod budget;
 pub(crate) mod close_reason;
 mod congestion;
 pub(crate) mod datagrams;
 mod error;
+mod flow;
 mod handshake_queue;
 mod head_start;
 pub(crate) mod linger;
@@ -58,30 +54,31 @@ pub(crate) mod phrases;
 mod protocols;
 mod raw_key;
 mod reset;
+mod session;
 pub(crate) mod streams;
+mod transport;
 mod watch;
-mod window;
 
-use abort::session::Abortable;
-pub(crate) use abort::session::SessionInfo;
 pub(crate) use acceptor::Acceptor;
-pub(crate) use budget::ReceiveLimits;
-use budget::{Budget, INITIAL_WINDOW};
 pub(crate) use congestion::{Delivery, close, delivery};
 use datagrams::Backlog;
 use error::CLOSE_DONE;
 pub use error::ConnectError;
 pub(crate) use error::{CLOSE_BUSY, CLOSE_LOST, CLOSE_NOT_ACCEPTED, is_turned_away};
+use flow::Budget;
+pub(crate) use flow::{Flow, ReceiveLimits};
 pub(crate) use handshake_queue::HandshakeQueue;
 pub(crate) use head_start::EarlyHandshake;
 use head_start::EarlyHandshakes;
 pub use protocols::ProtocolError;
 use protocols::Protocols;
 pub(crate) use protocols::{ACCEPT_QUEUE, Accepted, Accepting};
+use session::Observed;
+pub(crate) use session::SessionInfo;
+use transport::{PathProfile, StreamLimits, transport_config};
 use watch::PATH_LOSS_TIMEOUT;
 #[cfg(doc)]
 use watch::UNHEARD_TIMEOUT;
-pub(crate) use window::StreamUse;
 
 /// The protocol of `Node::connect` and `Node::accept`.
 pub(crate) const DEFAULT_PROTOCOL: &str = "meetpoint/1";
@@ -91,7 +88,7 @@ pub(crate) const PING_PROTOCOL: &str = "meetpoint-ping/1";
 /// TLS requires a name. It is not sent, and the peer is verified by its key.
 const SERVER_NAME: &str = "meetpoint.invalid";
 
-/// The longest datagram of an application, with its mark: what a packet of [`BASE_PACKET_LEN`] has room for. Longer packets do not raise
+/// The longest datagram of an application, with its mark: what a packet of 1,200 bytes has room for. Longer packets do not raise
 /// it, because a program that has asked for the limit could not know when they end.
 pub(crate) const MAX_DATAGRAM_LEN: usize = 1162;
 
@@ -149,22 +146,6 @@ const MAX_WAITING_HANDSHAKE_BYTES: u64 = 64 << 10;
 /// Streams of each kind that a peer may have open.
 const DEFAULT_MAX_STREAMS: u32 = 256;
 
-/// The unread bytes that one stream may hold. A larger window is faster on a long path, but fewer
-/// paused streams fit into a peer's [`budget`].
-const SHORT_PATH_STREAM_WINDOW: u32 = 2 << 20;
-const LONG_PATH_STREAM_WINDOW: u32 = 8 << 20;
-/// Up to this round-trip time, the smaller window allows more than 700 Mbit/s.
-const MAX_SHORT_PATH_RTT: Duration = Duration::from_millis(20);
-
-/// A packet counts as lost when a later one is acknowledged and it is this many round trips old, within RACK's range (RFC 8985, section 3.3.2). QUIC's
-/// other rule, three later packets, takes the reordering of mobile and bonded lines for congestion.
-const LOSS_TIME_THRESHOLD: f32 = 1.5;
-const LOSS_PACKET_THRESHOLD: u32 = 256;
-
-/// The unacknowledged bytes that a connection may hold in addition to one stream's window, so that
-/// a single transfer does not block writes to other streams.
-const EXTRA_SEND_WINDOW: u32 = 6 << 20;
-
 /// Bytes of unreliable datagrams buffered for one connection; beyond it the oldest are dropped.
 pub(crate) const DATAGRAM_BUFFER_LEN: usize = 1 << 20;
 
@@ -213,8 +194,7 @@ pub(crate) struct Quic {
     protocols: Arc<Protocols>,
     budget: Arc<Budget>,
     early: Arc<EarlyHandshakes>,
-    path_loss_timeout: Duration,
-    max_streams: u32,
+    limits: QuicLimits,
     hurry: Arc<Notify>,
 }
 
@@ -225,7 +205,7 @@ impl Quic {
         mux: Arc<Mux>,
         key: &NodeKey,
         allowlist: Arc<PeerAllowlist>,
-        QuicLimits { path_loss_timeout, receive, max_streams }: QuicLimits,
+        limits: QuicLimits,
     ) -> Result<(Self, Acceptor), EndpointError> {
         let identity = raw_key::certified_key(key)?;
         let paths = Arc::clone(mux.paths());
@@ -233,12 +213,8 @@ impl Quic {
         // A packet with a greased bit (RFC 9287) would look like another protocol on the same socket.
         config.grease_quic_bit(false);
         config.max_udp_payload_size(JUMBO_PACKET_LEN).expect("QUIC allows up to 65,527 bytes");
-        let settings = ServerSettings {
-            identity: Arc::clone(&identity),
-            allowlist: Arc::clone(&allowlist),
-            idle_timeout: watch::idle_timeout(path_loss_timeout),
-            max_streams,
-        };
+        let settings =
+            ServerSettings { identity: Arc::clone(&identity), allowlist: Arc::clone(&allowlist), limits };
         // An error of the settings has to be known now, and not when the first protocol is accepted.
         settings.config(vec![DEFAULT_PROTOCOL.into()], PathProfile::default())?;
         let hurry = Arc::new(Notify::new());
@@ -251,7 +227,7 @@ impl Quic {
         let endpoint = Endpoint::new_with_abstract_socket(config, None, Arc::<Mux>::clone(&mux), runtime)?;
         let protocols = Arc::new(Protocols::new(endpoint.clone(), settings));
         let acceptor = Acceptor::new(endpoint.clone(), Arc::clone(&paths), allowlist, Arc::clone(&protocols));
-        let budget = Arc::new(Budget::new(receive));
+        let budget = Arc::new(Budget::new(limits.receive, Arc::clone(&mux.limits)));
         let quic = Self {
             runtimes,
             endpoint,
@@ -261,8 +237,7 @@ impl Quic {
             protocols,
             budget,
             early: Arc::default(),
-            path_loss_timeout,
-            max_streams,
+            limits,
             hurry,
         };
         Ok((quic, acceptor))
@@ -352,25 +327,27 @@ impl Quic {
         peer: NodeId,
         connection: Arc<Connection>,
     ) -> impl Future<Output = &'static str> + Send + use<> {
-        watch::lost(Arc::clone(&self.paths), peer, connection, self.path_loss_timeout)
+        watch::lost(Arc::clone(&self.paths), peer, connection, self.limits.path_loss_timeout)
     }
 
-    /// Charges a connection to its peer's receive budget, and returns a future that grows its window.
-    pub(crate) fn reserve_window(
+    /// Charges a connection to its peer's receive budget. The returned future runs its flow
+    /// control, and completes with a reason if the connection must be closed.
+    pub(crate) fn control_flow(
         &self,
         peer: NodeId,
         connection: Arc<Connection>,
         datagrams: Arc<Backlog>,
-        stream_use: StreamUse,
-    ) -> Result<impl Future<Output = Infallible> + Send + use<>, ConnectError> {
-        let Some(reservation) = self.budget.admit(peer) else {
-            tracing::debug!(%peer, "receive budget is exhausted; closing the new connection");
+    ) -> Result<impl Future<Output = &'static str> + Send + use<>, ConnectError> {
+        let Some(account) = self.budget.admit(peer) else {
             // All versions recognize this reason, and report the data that they sent as undelivered.
             close(&connection, CLOSE_BUSY, phrases::BUSY);
             return Err(ConnectError::OverBudget);
         };
 
-        Ok(window::tune(connection, datagrams, reservation, stream_use))
+        Ok(async move {
+            Flow::of(&connection).run(&connection, &datagrams, account).await;
+            phrases::OVER_BUDGET
+        })
     }
 
     pub(crate) fn paths(&self) -> &Arc<PathTable> {
@@ -417,11 +394,15 @@ impl Quic {
     ) -> Result<ClientConfig, EndpointError> {
         let mut tls = raw_key::client_config(&self.identity, *peer)?;
         tls.alpn_protocols = vec![protocol.to_vec()];
-        let mut config = ClientConfig::new(Arc::new(Abortable(Arc::new(QuicClientConfig::try_from(tls)?))));
+
+        let path = PathProfile::of(&self.paths, peer);
+        let streams = StreamLimits::new(self.limits, path);
+        let tls = Arc::new(QuicClientConfig::try_from(tls)?);
+        let mut config = ClientConfig::new(Arc::new(Observed { tls, streams }));
+
         let idle_timeout =
-            liveness.idle_timeout.unwrap_or_else(|| watch::idle_timeout(self.path_loss_timeout));
-        let mut transport =
-            transport_config(idle_timeout, self.max_streams, PathProfile::of(&self.paths, peer));
+            liveness.idle_timeout.unwrap_or_else(|| watch::idle_timeout(self.limits.path_loss_timeout));
+        let mut transport = transport_config(idle_timeout, streams, path);
         transport
             .keep_alive_interval(Some(liveness.keep_alive))
             .initial_rtt(rtt.clamp(MIN_INITIAL_RTT, MAX_INITIAL_RTT));
@@ -435,20 +416,23 @@ impl Quic {
 struct ServerSettings {
     identity: Arc<CertifiedKey>,
     allowlist: Arc<PeerAllowlist>,
-    idle_timeout: Duration,
-    max_streams: u32,
+    limits: QuicLimits,
 }
 
 impl ServerSettings {
     fn config(&self, protocols: Vec<Vec<u8>>, path: PathProfile) -> Result<ServerConfig, EndpointError> {
         let mut tls = raw_key::server_config(&self.identity, Arc::clone(&self.allowlist))?;
         tls.alpn_protocols = protocols;
-        let mut config =
-            ServerConfig::with_crypto(Arc::new(Abortable(Arc::new(QuicServerConfig::try_from(tls)?))));
+
+        let streams = StreamLimits::new(self.limits, path);
+        let tls = Arc::new(QuicServerConfig::try_from(tls)?);
+        let mut config = ServerConfig::with_crypto(Arc::new(Observed { tls, streams }));
+
         let mut tokens = ValidationTokenConfig::default();
         // QUIC need not validate addresses, because a handshake only completes on a verified path.
         tokens.sent(0);
-        let mut transport = transport_config(self.idle_timeout, self.max_streams, path);
+        let mut transport =
+            transport_config(watch::idle_timeout(self.limits.path_loss_timeout), streams, path);
         transport.initial_rtt(ACCEPT_INITIAL_RTT);
         config
             .transport_config(Arc::new(transport))
@@ -458,54 +442,6 @@ impl ServerSettings {
             .incoming_buffer_size(MAX_WAITING_HANDSHAKE_BYTES);
         Ok(config)
     }
-}
-
-/// The properties of a path that determine the settings of connections that start on it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct PathProfile {
-    is_jumbo: bool,
-    is_short: bool,
-}
-
-impl PathProfile {
-    fn of(paths: &PathTable, peer: &NodeId) -> Self {
-        let is_short = paths.rtt(peer).is_some_and(|rtt| rtt <= MAX_SHORT_PATH_RTT);
-        Self { is_jumbo: paths.is_jumbo(peer), is_short }
-    }
-}
-
-/// The shorter idle timeout of both sides counts (RFC 9000, section 10.1).
-fn transport_config(idle_timeout: Duration, max_streams: u32, path: PathProfile) -> TransportConfig {
-    let stream_window = if path.is_short { SHORT_PATH_STREAM_WINDOW } else { LONG_PATH_STREAM_WINDOW };
-    // quinn returns the credit for closed streams in batches of an eighth of the limit. Without
-    // this margin, a peer could be blocked forever with fewer than `max_streams` open.
-    let max_streams = max_streams + max_streams / 7;
-
-    let mut config = TransportConfig::default();
-    let idle_ms = u32::try_from(idle_timeout.as_millis()).unwrap_or(u32::MAX);
-    config
-        .initial_mtu(BASE_PACKET_LEN)
-        .min_mtu(BASE_PACKET_LEN)
-        .mtu_discovery_config(path.is_jumbo.then(jumbo_discovery))
-        .max_idle_timeout(Some(VarInt::from_u32(idle_ms).into()))
-        .congestion_controller_factory(Arc::new(congestion::Factory))
-        .time_threshold(LOSS_TIME_THRESHOLD)
-        .packet_threshold(LOSS_PACKET_THRESHOLD)
-        .max_concurrent_bidi_streams(max_streams.into())
-        .max_concurrent_uni_streams(max_streams.into())
-        .stream_receive_window(stream_window.into())
-        .receive_window(VarInt::from_u64(INITIAL_WINDOW).unwrap_or(VarInt::MAX))
-        .send_window((stream_window + EXTRA_SEND_WINDOW).into())
-        .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_LEN))
-        .datagram_send_buffer_size(DATAGRAM_BUFFER_LEN);
-    config
-}
-
-/// Probes for one length only. Peers of earlier releases announce a lower limit, so they get no probe.
-fn jumbo_discovery() -> MtuDiscoveryConfig {
-    let mut config = MtuDiscoveryConfig::default();
-    config.upper_bound(JUMBO_PACKET_LEN).minimum_change(JUMBO_PACKET_LEN - BASE_PACKET_LEN);
-    config
 }
 
 /// The longest datagram that a connection takes; `None` if the peer takes none.

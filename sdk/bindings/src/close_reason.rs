@@ -3,7 +3,7 @@
 use meetpoint::CloseReason;
 
 /// One value of each variant. The position determines the number in the C ABI, so only append.
-pub static CLOSE_REASONS: [CloseReason; 14] = [
+pub static CLOSE_REASONS: [CloseReason; 15] = [
     CloseReason::Closed,
     CloseReason::NodeEnded,
     CloseReason::ClosedByPeer { code: 0, message: String::new() },
@@ -18,4 +18,5 @@ pub static CLOSE_REASONS: [CloseReason; 14] = [
     CloseReason::Removed,
     CloseReason::ProtocolViolation,
     CloseReason::Reset,
+    CloseReason::OverBudget,
 ];

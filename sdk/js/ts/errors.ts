@@ -45,7 +45,8 @@ export type CloseReason =
   | "access_revoked"
   | "removed"
   | "protocol_violation"
-  | "reset";
+  | "reset"
+  | "over_budget";
 
 /** The code and message with which the peer's application closed a connection. */
 export interface PeerClose {

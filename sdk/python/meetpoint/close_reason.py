@@ -38,6 +38,8 @@ class CloseReason(Enum):
     """One side violated the protocol."""
     RESET = "reset"
     """The peer has no record of the connection, usually because it gave up during an outage."""
+    OVER_BUDGET = "over_budget"
+    """Unread data used up the receive budget of one side."""
 
     @property
     def is_transient(self) -> bool:

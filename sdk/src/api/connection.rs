@@ -393,8 +393,12 @@ impl Connection {
     /// # }
     /// ```
     pub async fn open_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
-        let State { quic, streams, blocked_opens, .. } = self.state();
-        blocked_opens.watch(quic.open_bi()).await.inspect(|(send, _)| streams.track(quic, send))
+        let State { quic, streams, flow, blocked_opens, .. } = self.state();
+        let (send, recv) = blocked_opens.watch(quic.open_bi()).await?;
+
+        streams.track(quic, &send);
+        flow.on_accept(quic, recv.id());
+        Ok((send, recv))
     }
 
     /// Opens a unidirectional stream for sending data to the peer.
@@ -456,8 +460,12 @@ impl Connection {
     /// # }
     /// ```
     pub async fn accept_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
-        let State { quic, streams, .. } = self.state();
-        quic.accept_bi().await.inspect(|(send, _)| streams.track(quic, send))
+        let State { quic, streams, flow, .. } = self.state();
+        let (send, recv) = quic.accept_bi().await?;
+
+        streams.track(quic, &send);
+        flow.on_accept(quic, recv.id());
+        Ok((send, recv))
     }
 
     /// Waits for the next unidirectional stream opened by the peer.
@@ -486,8 +494,12 @@ impl Connection {
     /// # }
     /// ```
     pub async fn accept_uni(&self) -> Result<RecvStream, ConnectionError> {
-        let State { quic, streams, .. } = self.state();
-        quic.accept_uni().await.inspect(|_| streams.track_receiver(quic))
+        let State { quic, streams, flow, .. } = self.state();
+        let recv = quic.accept_uni().await?;
+
+        streams.track_receiver(quic);
+        flow.on_accept(quic, recv.id());
+        Ok(recv)
     }
 
     /// Sends an unreliable datagram to the peer.

@@ -25,7 +25,7 @@ use super::permit::{Direction, STREAM_PREFIX, allows};
 use super::shared::{PeerUse, Shared};
 use super::supervisor::Supervisor;
 use crate::quic::phrases::NOT_PERMITTED;
-use crate::quic::{CLOSE_LOST, ConnectError as QuicError, Liveness, Quic, StreamUse};
+use crate::quic::{CLOSE_LOST, ConnectError as QuicError, Liveness, Quic};
 use crate::tasks::{SyncBoxFuture, Tasks};
 use crate::trace::Span;
 
@@ -276,20 +276,24 @@ impl Dialer {
         let state =
             Arc::new(State::new(Arc::clone(&self.connections), peer, identity, permit, protocol, quic));
 
-        let stream_use = if state.is_dialed() { StreamUse::Single } else { StreamUse::Shared };
+        if !state.is_dialed() {
+            state.flow.multiplex(&state.quic);
+        }
+
+        // An async block would store each of these futures twice if they were not boxed.
         let datagrams = Arc::clone(&state.incoming.backlog);
-        let tuning = self.quic.reserve_window(peer, Arc::clone(&state.quic), datagrams, stream_use)?;
-        let lost = self.quic.lost(peer, Arc::clone(&state.quic));
-        let lost = Box::pin(async move {
+        let over_budget = Box::pin(self.quic.control_flow(peer, Arc::clone(&state.quic), datagrams)?);
+        let lost = Box::pin(self.quic.lost(peer, Arc::clone(&state.quic)));
+        let lost = async move {
             tokio::select! {
                 reason = lost => reason,
-                never = tuning => match never {},
+                reason = over_budget => reason,
             }
-        });
+        };
 
         let supervisor =
             Supervisor { state: Arc::clone(&state), path: in_use, direction, endpoint: self.quic.clone() };
-        self.background.spawn("connection", supervisor.run(lost));
+        self.background.spawn("connection", Box::pin(supervisor.run(lost)));
         Ok(Connection::new(self.id, state, path, rate_limited, Arc::clone(self.quic.paths())))
     }
 }

@@ -45,7 +45,7 @@ use crate::quic::datagrams::Datagrams;
 use crate::quic::datagrams::outgoing::Outgoing;
 use crate::quic::phrases::{DENIED, NODE_DROPPED, NODE_LEAVES, PATH_LOST};
 use crate::quic::streams::Streams;
-use crate::quic::{self, Delivery};
+use crate::quic::{self, Delivery, Flow};
 
 /// Maximum number of [`Undelivered`] reports that a node keeps.
 const MAX_REPORTS: usize = 1024;
@@ -129,6 +129,8 @@ impl Connections {
         let mut states = self.states.lock();
         if states.len() == states.capacity() {
             states.retain(|state| state.strong_count() > 0);
+            let remaining = states.len();
+            states.reserve(remaining);
         }
         states.push(Arc::downgrade(state));
     }
@@ -158,6 +160,7 @@ pub(crate) struct State {
     /// Shared through an `Arc` instead of being cloned, because [`Streams`] counts quinn's handles.
     pub(crate) quic: Arc<quinn::Connection>,
     pub(crate) streams: Streams,
+    pub(super) flow: Arc<Flow>,
     pub(crate) delivery: Arc<Delivery>,
     /// The calls that are waiting because the peer's stream limit is reached.
     pub(super) blocked_opens: BlockedOpens,
@@ -194,6 +197,7 @@ impl State {
             permit,
             protocol: protocol.to_owned(),
             streams: Streams::new(&quic),
+            flow: Flow::of(&quic),
             delivery: quic::delivery(&quic),
             blocked_opens: BlockedOpens::default(),
             incoming: Datagrams::new(Arc::clone(&quic)),

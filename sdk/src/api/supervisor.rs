@@ -1,4 +1,6 @@
 //! The task that monitors a connection, lets it linger, and closes it.
+//!
+//! The steps for closing are boxed, so that an open connection uses no memory for them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -58,7 +60,7 @@ impl Supervisor {
                 end = self.linger_when_unused() => end,
             };
 
-            self.finish(&end).await;
+            Box::pin(self.finish(&end)).await;
             drop(running);
         }
     }
@@ -67,10 +69,10 @@ impl Supervisor {
         let State { quic, streams, released, closing, node, .. } = &*self.state;
         let dropped = async {
             released.cancelled().await;
-            streams.dropped(quic).await;
+            Box::pin(streams.dropped(quic)).await;
             // No caller is waiting, so the connection can use the full linger time to ride out an
             // outage.
-            self.linger(node.settings.linger.unwrap_or(PROGRESS_TIMEOUT), "").await
+            Box::pin(self.linger(node.settings.linger.unwrap_or(PROGRESS_TIMEOUT), "")).await
         };
 
         let reason = tokio::select! {
@@ -82,7 +84,7 @@ impl Supervisor {
 
         // Giving up early is only worth it if there may be nothing left to deliver.
         let has_data = self.state.delivery.unacknowledged() > 0;
-        self.linger(if has_data { PROGRESS_TIMEOUT } else { STALL_TIMEOUT }, reason).await
+        Box::pin(self.linger(if has_data { PROGRESS_TIMEOUT } else { STALL_TIMEOUT }, reason)).await
     }
 
     async fn linger<'a>(&self, stall_timeout: Duration, reason: &'a str) -> End<'a> {

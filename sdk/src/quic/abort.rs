@@ -27,17 +27,14 @@ use quinn_proto::coding::Codec as _;
 
 use super::close_reason::transport_code;
 use super::congestion::Signals;
-use super::{CLOSE_LOST, Quic, close};
+use super::{CLOSE_LOST, Quic, close, session};
 use crate::socket::paths::SyntheticAddr;
-
-pub(super) mod session;
 
 /// A trigger is discarded if a key update overtakes it, so it is repeated.
 const ATTEMPTS: usize = 5;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// The bits of a packet's first byte that mark a long header and encode the length of its number.
-const LONG_HEADER: u8 = 0x80;
+/// The bits of a packet's first byte that encode the length of its number.
 const NUMBER_LEN: u8 = 0x03;
 /// The trigger's packet number is this far ahead, so that it is not a duplicate of a queued packet.
 const NUMBER_GAP: u64 = 1 << 20;
@@ -73,9 +70,9 @@ impl Quic {
 
 /// The state that the session and the keys of one connection share.
 #[derive(Default)]
-struct Abort {
+pub(super) struct Abort {
     /// The latest key that protects the headers of incoming packets.
-    header_key: Mutex<Option<Arc<dyn HeaderKey>>>,
+    pub(super) header_key: Mutex<Option<Arc<dyn HeaderKey>>>,
     newest: Mutex<Option<Received>>,
     /// Set when the abort begins.
     error: OnceLock<TransportError>,
@@ -92,10 +89,10 @@ struct Received {
 }
 
 impl Abort {
-    fn on_received(&self, number: u64, header: &[u8], key: &Arc<dyn PacketKey>) {
+    pub(super) fn on_received(&self, number: u64, header: &[u8], key: &Arc<dyn PacketKey>) {
         let Some((&first_byte, rest)) = header.split_first() else { return };
         let mut newest = self.newest.lock();
-        if first_byte & LONG_HEADER != 0 || newest.as_ref().is_some_and(|newest| newest.number > number) {
+        if newest.as_ref().is_some_and(|newest| newest.number > number) {
             return;
         }
 
@@ -124,16 +121,16 @@ impl Abort {
     }
 
     /// Fails if the abort has begun.
-    fn on_crypto_frame(&self) -> Result<(), TransportError> {
+    pub(super) fn on_crypto_frame(&self) -> Result<(), TransportError> {
         let Some(error) = self.error.get() else { return Ok(()) };
         self.is_closed.store(true, Relaxed);
         Err(error.clone())
     }
 
     /// Replaces the frames of a 1-RTT packet if it closes an aborted connection.
-    fn on_send(&self, header: &[u8], frames: &mut [u8]) {
+    pub(super) fn on_send(&self, frames: &mut [u8]) {
         let Some(TransportError { reason, .. }) = self.error.get() else { return };
-        if !self.is_closed.load(Relaxed) || header.first().is_none_or(|first| first & LONG_HEADER != 0) {
+        if !self.is_closed.load(Relaxed) {
             return;
         }
 

@@ -9,7 +9,8 @@ use quinn::{ConnectionError, TransportErrorCode};
 use super::error::is_refusal;
 use super::phrases::{
     BUSY, DENIED, LINGER_EXPIRED, NO_SERVER, NODE_DROPPED, NODE_FAILED, NODE_LEAVES, NOT_ACCEPTED,
-    NOT_PERMITTED, PATH_LOST, PEER_LEFT, PEER_REMOVED, PEER_RESTARTED, REJECTED, STALLED, UNHEARD,
+    NOT_PERMITTED, OVER_BUDGET, PATH_LOST, PEER_LEFT, PEER_REMOVED, PEER_RESTARTED, REJECTED, STALLED,
+    UNHEARD,
 };
 
 /// The reason a connection or a [`Stream`] closed.
@@ -91,6 +92,10 @@ pub enum CloseReason {
     /// One side violated the QUIC protocol.
     #[error("the connection failed with a QUIC protocol error")]
     ProtocolViolation,
+    /// Unread data used up one side's [receive budget](crate::Builder::receive_budget), and the
+    /// connection could not continue.
+    #[error("{OVER_BUDGET}")]
+    OverBudget,
 }
 
 impl CloseReason {
@@ -125,6 +130,7 @@ impl CloseReason {
                 | Self::PathLost
                 | Self::TimedOut
                 | Self::Reset
+                | Self::OverBudget
         )
     }
 
@@ -146,6 +152,7 @@ impl CloseReason {
             Self::Reset => "reset",
             Self::AccessRevoked => "access_revoked",
             Self::ProtocolViolation => "protocol_violation",
+            Self::OverBudget => "over_budget",
         }
     }
 
@@ -186,6 +193,7 @@ impl CloseReason {
             PEER_RESTARTED => Self::PeerRestarted,
             PEER_REMOVED => Self::PeerRemoved,
             UNHEARD => Self::Reset,
+            OVER_BUDGET => Self::OverBudget,
             STALLED | LINGER_EXPIRED => Self::TimedOut,
             _ if phrase.starts_with(REJECTED) => Self::Removed,
             _ => return None,
@@ -199,6 +207,7 @@ impl CloseReason {
         Some(match phrase {
             NODE_LEAVES | NODE_DROPPED | NODE_FAILED | NO_SERVER => Self::PeerLeft,
             BUSY => Self::PeerBusy,
+            OVER_BUDGET => Self::OverBudget,
             NOT_ACCEPTED => Self::NotAccepted,
             DENIED | NOT_PERMITTED => Self::AccessRevoked,
             PATH_LOST | PEER_LEFT => Self::PathLost,

@@ -24,8 +24,8 @@ mod slow_start;
 mod stale_rtt;
 
 use std::any::Any;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
 
 use quinn::congestion::{Controller, ControllerFactory, ControllerMetrics, CubicConfig};
 use quinn::{Connection, VarInt};
@@ -90,18 +90,12 @@ pub(super) struct Signals {
     activity: Notify,
     heavy_loss: Notify,
     acknowledged: watch::Sender<Option<Instant>>,
-    attachment: OnceLock<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Signals {
     pub(super) fn of(connection: &Connection) -> Arc<Self> {
         let controller = connection.congestion_state().into_any().downcast::<PathController>();
         controller.expect("all connections have this controller").signals
-    }
-
-    /// Keeps `value` until quinn frees the connection, which owns the controller.
-    pub(super) fn keep_alive(&self, value: Arc<impl Any + Send + Sync>) {
-        self.attachment.get_or_init(|| value);
     }
 
     /// Makes the controller forget what it has learned about the previous path.

@@ -17,10 +17,10 @@ use std::time::Duration;
 use meetpoint_io::time::{Instant, sleep, timeout};
 use quinn::Connection;
 
-use super::LOSS_TIME_THRESHOLD;
 use super::congestion::{Delivery, Signals};
 use super::datagrams::nudge;
 use super::streams::Streams;
+use super::transport::LOSS_TIME_THRESHOLD;
 
 /// How much later than its delay a loss may be detected.
 const TIMER_MARGIN: Duration = Duration::from_millis(2);

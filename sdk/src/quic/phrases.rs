@@ -21,6 +21,10 @@ pub(crate) const NOT_PERMITTED: &str = "no access rule allows this connection";
 /// The access rules no longer allow an open connection.
 pub(crate) const DENIED: &str = "the server no longer permits this connection";
 
+/// Streams may be blocking each other, and there is no memory to let them continue.
+pub(crate) const OVER_BUDGET: &str = "unread data has used up the receiver's budget; read streams \
+    concurrently, lower `max_streams`, or raise `receive_budget` and `receive_budget_per_peer`";
+
 /// The peer is lost.
 pub(crate) const PATH_LOST: &str = "all paths to the peer were lost";
 pub(crate) const PEER_LEFT: &str = "the peer has left";

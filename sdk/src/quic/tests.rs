@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::time::Instant;
 
 use meetpoint_test_support::binary::STEP_TIMEOUT;
-use quinn::{ConnectionError, RecvStream, SendStream};
+use quinn::{ConnectionError, RecvStream, SendStream, VarInt};
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -36,17 +36,13 @@ impl Quic {
         ))
     }
 
-    /// Grows the receive window of a connection for as long as the result is held.
-    fn tune(
-        &self,
-        peer: NodeId,
-        connection: &Connection,
-        stream_use: StreamUse,
-    ) -> AbortOnDropHandle<Infallible> {
+    /// Runs the flow control of a connection for as long as the result is held.
+    fn tune(&self, peer: NodeId, connection: &Connection) -> AbortOnDropHandle<&'static str> {
+        Flow::of(connection).multiplex(connection);
+
         let connection = Arc::new(connection.clone());
         let datagrams = Arc::new(Backlog::new(Arc::clone(&connection)));
-        let tuning = self.reserve_window(peer, connection, datagrams, stream_use).unwrap();
-        AbortOnDropHandle::new(tokio::spawn(tuning))
+        AbortOnDropHandle::new(tokio::spawn(self.control_flow(peer, connection, datagrams).unwrap()))
     }
 
     async fn connect_by_default(&self, peer: &NodeId, rtt: Duration) -> Result<Connection, ConnectError> {
@@ -182,7 +178,7 @@ async fn check_echo(addrs: BindAddrs) {
     introduce(&a, &b);
     let (ab, ba) = connect(&a, &mut b).await;
     assert_eq!((raw_key::peer_of(&ab), raw_key::peer_of(&ba)), (Some(b.id), Some(a.id)));
-    let _tuning = [a.quic.tune(b.id, &ab, StreamUse::Shared), b.quic.tune(a.id, &ba, StreamUse::Shared)];
+    let _tuning = [a.quic.tune(b.id, &ab), b.quic.tune(a.id, &ba)];
     let data = pattern(4 << 20);
     let both_ways =
         async { tokio::join!(echo_between(&ab, &ba, &data, |_| ()), echo_between(&ba, &ab, &data, |_| ())) };

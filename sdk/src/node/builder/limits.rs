@@ -174,12 +174,12 @@ impl Builder {
 
     /// Limits the memory for received data that the application has not read yet, across all peers.
     ///
-    /// The default is 512 MiB, and the minimum is 1 MiB. Each connection reserves 40 KiB, and more
-    /// when its peer needs it to send faster. The memory returns to the budget when the connection
-    /// and its streams have been dropped. As the budget fills up, further connections get less of it
-    /// and are slower. If it is exhausted, new connections fail with [`HandshakeError::OverBudget`].
+    /// The default is 1 GiB, and the minimum is 1 MiB. Only data that has arrived counts, beyond the
+    /// first 40 KiB of each connection. As the budget fills up, the peers with the most unread data
+    /// must wait. If the streams of a connection then block each other and no memory becomes free
+    /// for 30 seconds, it closes with [`CloseReason::OverBudget`].
     ///
-    /// One peer can use less than a third of the budget for large transfers. See also
+    /// One peer can use at most three quarters of the budget. See also
     /// [`Builder::receive_budget_per_peer`].
     ///
     /// # Examples
@@ -197,7 +197,7 @@ impl Builder {
     /// # }
     /// ```
     ///
-    /// [`HandshakeError::OverBudget`]: crate::HandshakeError::OverBudget
+    /// [`CloseReason::OverBudget`]: crate::CloseReason::OverBudget
     pub fn receive_budget(mut self, bytes: u64) -> Self {
         self.quic.receive.total = bytes.max(ReceiveLimits::MIN);
         self
@@ -205,8 +205,11 @@ impl Builder {
 
     /// Limits the part of the [receive budget](Builder::receive_budget) that one peer can use.
     ///
-    /// The default is 128 MiB, and the minimum is 1 MiB. The limit covers all connections with that
+    /// The default is 768 MiB, and the minimum is 1 MiB. The limit covers all connections with that
     /// peer. A peer that reaches it must wait until the application reads some of its data.
+    ///
+    /// An unread stream holds up to 2 MiB. If you lower this limit, lower [`Builder::max_streams`]
+    /// too, so that the streams of a connection cannot block each other.
     pub fn receive_budget_per_peer(mut self, bytes: u64) -> Self {
         self.quic.receive.per_peer = bytes.max(ReceiveLimits::MIN);
         self

@@ -49,19 +49,20 @@ impl Backlog {
         self.quic.read_datagram().await
     }
 
-    /// Takes the unread datagrams from quinn. `fits` decides whether the backlog may have a size.
-    pub(crate) fn collect(&self, mut fits: impl FnMut(u64) -> bool) {
+    /// Takes the unread datagrams from quinn, keeps up to `space` bytes, and returns the backlog.
+    pub(crate) fn collect(&self, space: u64) -> u64 {
         let mut state = self.state.lock();
         if state.waiting_readers > 0 {
-            return;
+            return state.bytes as u64;
         }
 
         while let Some(Ok(datagram)) = self.quic.read_datagram().now_or_never() {
             state.bytes += cost(&datagram);
             state.datagrams.push_back(Bytes::copy_from_slice(&datagram));
 
-            while (state.bytes > DATAGRAM_BUFFER_LEN || !fits(state.bytes as u64)) && state.pop().is_some() {}
+            while state.bytes as u64 > space.min(DATAGRAM_BUFFER_LEN as u64) && state.pop().is_some() {}
         }
+        state.bytes as u64
     }
 }
 

@@ -3,18 +3,16 @@
 use bytes::Bytes;
 
 use super::*;
+use crate::quic::flow::{BASE_STREAM_WINDOW, INITIAL_WINDOW};
 
-/// Connects two nodes, and grows their windows for as long as the returned tasks are held.
-///
-/// The sender needs its task too, because that task ensures that blocked writes are reported.
+/// Connects two nodes, and runs their flow control for as long as the returned tasks are held.
 async fn connect_with_budget(
     a: &Node,
     b: &mut Node,
-    stream_use: StreamUse,
-) -> (Connection, Connection, [AbortOnDropHandle<Infallible>; 2]) {
+) -> (Connection, Connection, [AbortOnDropHandle<&'static str>; 2]) {
     introduce(a, b);
     let (ab, ba) = connect(a, b).await;
-    let tuning = [a.quic.tune(b.id, &ab, stream_use), b.quic.tune(a.id, &ba, stream_use)];
+    let tuning = [a.quic.tune(b.id, &ab), b.quic.tune(a.id, &ba)];
 
     (ab, ba, tuning)
 }
@@ -41,9 +39,9 @@ async fn fill_window(connection: &Connection, expected: u64) -> u64 {
 async fn streams_that_are_not_read_hold_up_no_others() {
     let a = Node::new(1);
     let mut b = Node::new(2);
-    let (ab, ba, _tuning) = connect_with_budget(&a, &mut b, StreamUse::Shared).await;
+    let (ab, ba, _tuning) = connect_with_budget(&a, &mut b).await;
 
-    let film = Bytes::from(vec![7; SHORT_PATH_STREAM_WINDOW as usize]);
+    let film = Bytes::from(vec![7; BASE_STREAM_WINDOW as usize]);
     for _ in 0..40 {
         let mut paused = ab.open_uni().await.unwrap();
         timeout(STEP_TIMEOUT, paused.write_chunk(film.clone())).await.unwrap().unwrap();
@@ -57,36 +55,93 @@ async fn a_peer_that_uses_up_its_budget_blocks_only_itself() {
     let greedy = Node::new(1);
     let polite = Node::new(2);
     let mut node = Node::new(3);
-    node.quic.budget = Arc::new(Budget::new(ReceiveLimits { per_peer: 8 << 20, total: 32 << 20 }));
-    let (from_greedy, _unread, _tuning) = connect_with_budget(&greedy, &mut node, StreamUse::Shared).await;
+    node.quic.budget =
+        Arc::new(Budget::new(ReceiveLimits { per_peer: 8 << 20, total: 32 << 20 }, Arc::default()));
+    let (from_greedy, _unread, _tuning) = connect_with_budget(&greedy, &mut node).await;
 
-    assert_eq!(fill_window(&from_greedy, 7 << 20).await, 7 << 20);
+    assert!(fill_window(&from_greedy, 7 << 20).await <= (7 << 20) + INITIAL_WINDOW);
 
-    let (from_polite, accepted, _tuning) = connect_with_budget(&polite, &mut node, StreamUse::Shared).await;
+    let (from_polite, accepted, _tuning) = connect_with_budget(&polite, &mut node).await;
     let data = pattern(1 << 20);
     timeout(STEP_TIMEOUT, echo_between(&from_polite, &accepted, &data, |_| ())).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_window_of_a_single_stream_stays_small_while_it_is_not_read() {
+async fn the_window_of_a_stream_widens_only_when_it_is_read() {
     let a = Node::new(1);
     let mut b = Node::new(2);
-    let (ab, unread, _tuning) = connect_with_budget(&a, &mut b, StreamUse::Single).await;
+    let (ab, ba, _tuning) = connect_with_budget(&a, &mut b).await;
+    let mut window = vec![7; BASE_STREAM_WINDOW as usize];
 
-    let written = fill_window(&ab, window::MAX_UNREAD_WINDOW).await;
+    for (from, to) in [(&ab, &ba), (&ba, &ab)] {
+        let mut send = from.open_uni().await.unwrap();
+        timeout(STEP_TIMEOUT, send.write_all(&window)).await.unwrap().unwrap();
+        assert!(timeout(Duration::from_millis(300), send.write(b"more")).await.is_err());
 
-    // On a busy machine, quinn can retransmit a window update, which then counts as a read.
-    let doublings = (written / INITIAL_WINDOW).ilog2();
-    let retransmissions = unread.stats().frame_tx.max_data.saturating_sub(doublings.into());
-    assert!(written <= window::MAX_UNREAD_WINDOW << retransmissions, "the window has {written} bytes");
+        let mut recv = to.accept_uni().await.unwrap();
+        recv.read_exact(&mut window).await.unwrap();
+        timeout(STEP_TIMEOUT, send.write_all(&window.repeat(3))).await.unwrap().unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_folder_is_read_in_turn_and_then_leaves_the_budget() {
+    const FILES: usize = 50;
+    let a = Node::new(1);
+    let mut b = Node::new(2);
+    let (ab, ba, _tuning) = connect_with_budget(&a, &mut b).await;
+    let file = Bytes::from(pattern(3 << 20));
+
+    for _ in 0..FILES {
+        let mut send = ab.open_uni().await.unwrap();
+        let file = file.clone();
+        tokio::spawn(async move { send.write_chunk(file).await });
+    }
+    for _ in 0..FILES {
+        let mut recv = ba.accept_uni().await.unwrap();
+        assert!(timeout(STEP_TIMEOUT, recv.read_to_end(file.len())).await.unwrap().unwrap() == file);
+    }
+
+    wait_until("nothing counts as unread", || b.quic.budget.unread() == 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_that_is_discarded_for_lack_of_memory_is_sent_again() {
+    const BUDGET: u64 = 2 << 20;
+    let a = Node::new(1);
+    let mut b = Node::new(2);
+    b.quic.budget = Arc::new(Budget::new(ReceiveLimits { per_peer: BUDGET, total: 1 << 30 }, Arc::default()));
+    let file = Bytes::from(pattern(1 << 20));
+
+    // Each connection keeps its credit, and together they have more than the budget.
+    let mut connections = Vec::new();
+    for _ in 0..12 {
+        let (ab, ba, tuning) = connect_with_budget(&a, &mut b).await;
+        echo_between(&ab, &ba, &file, |_| ()).await;
+        wait_until("the echo has left the budget", || b.quic.budget.unread() == 0).await;
+        connections.push((ab, ba, tuning));
+    }
+
+    for (ab, ..) in &connections {
+        let mut send = ab.open_uni().await.unwrap();
+        let file = file.clone();
+        tokio::spawn(async move { send.write_chunk(file).await });
+    }
+    wait_until("packets are discarded", || b.quic.budget.unread() >= BUDGET / 16 * 15).await;
+
+    for (_, ba, _) in &connections {
+        let reading = async { ba.accept_uni().await.unwrap().read_to_end(file.len()).await.unwrap() };
+        assert!(timeout(STEP_TIMEOUT, reading).await.unwrap() == file);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_closed_connection_counts_until_its_data_is_dropped() {
     let a = Node::new(1);
     let mut b = Node::new(2);
-    b.quic.budget = Arc::new(Budget::new(ReceiveLimits { per_peer: INITIAL_WINDOW, total: 1 << 20 }));
-    let (ab, ba, [_sender, tuning]) = connect_with_budget(&a, &mut b, StreamUse::Shared).await;
+    b.quic.budget =
+        Arc::new(Budget::new(ReceiveLimits { per_peer: INITIAL_WINDOW, total: 1 << 20 }, Arc::default()));
+    let (ab, ba, [_sender, tuning]) = connect_with_budget(&a, &mut b).await;
     ab.open_uni().await.unwrap().write_all(b"unread").await.unwrap();
     let unread = ba.accept_uni().await.unwrap();
 
@@ -113,7 +168,7 @@ async fn a_full_backlog_keeps_the_newest_datagrams_in_order() {
         ab.send_datagram(vec![number; 900].into()).unwrap();
     }
     wait_until("all datagrams have arrived", || ba.stats().frame_rx.datagram == 10).await;
-    backlog.collect(|bytes| bytes <= 3_000);
+    backlog.collect(3_000);
     ab.send_datagram(vec![10].into()).unwrap();
 
     for number in 7..=10 {

@@ -3,7 +3,7 @@
 //! With generic receive offload (GRO), the kernel returns up to 64 KiB of packets in one buffer.
 //! quinn makes one allocation for each buffer, and frees it only when the application has read all
 //! of the data in it. A single unread packet could therefore occupy fifty times the memory that the
-//! receive budget has reserved for it.
+//! receive budget counts for it.
 
 use std::fmt;
 use std::io::{self, IoSliceMut};

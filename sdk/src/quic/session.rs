@@ -1,4 +1,4 @@
-//! Wrappers that connect a TLS session and its keys to an [`Abort`].
+//! Wrappers that connect a TLS session and its keys to its [`Abort`] and its [`Flow`].
 //!
 //! All cryptography is left to the wrapped types.
 
@@ -15,16 +15,25 @@ use quinn::{ConnectError, Connection, ConnectionId, Side};
 use quinn_proto::TransportError;
 use quinn_proto::transport_parameters::TransportParameters;
 
-use super::Abort;
+use super::abort::Abort;
+use super::flow::{BASE_STREAM_WINDOW, Flow, lower_stream_windows};
+use super::transport::StreamLimits;
 
-/// A TLS configuration for connections that can be aborted.
-pub(in crate::quic) struct Abortable<C>(pub(in crate::quic) Arc<C>);
+/// The bit of a packet's first byte that marks a long header. Only the handshake uses those.
+const LONG_HEADER: u8 = 0x80;
+
+/// A TLS configuration for connections whose packets the node observes.
+pub(super) struct Observed<C> {
+    pub(super) tls: Arc<C>,
+    pub(super) streams: StreamLimits,
+}
 
 /// The handshake data of such a connection.
 pub(crate) struct SessionInfo {
     /// The negotiated ALPN identifier.
     pub(crate) protocol: Vec<u8>,
     pub(super) abort: Arc<Abort>,
+    pub(super) flow: Arc<Flow>,
 }
 
 impl SessionInfo {
@@ -33,49 +42,70 @@ impl SessionInfo {
     }
 }
 
-impl ClientConfig for Abortable<QuicClientConfig> {
+impl ClientConfig for Observed<QuicClientConfig> {
     fn start_session(
         self: Arc<Self>,
         version: u32,
         server_name: &str,
         params: &TransportParameters,
     ) -> Result<Box<dyn Session>, ConnectError> {
-        let tls = Arc::clone(&self.0).start_session(version, server_name, params)?;
-        Ok(Box::new(AbortableSession { tls, abort: Arc::default() }))
+        let tls =
+            Arc::clone(&self.tls).start_session(version, server_name, &announced(params, Side::Client))?;
+        Ok(Box::new(ObservedSession::new(tls, self.streams)))
     }
 }
 
-impl ServerConfig for Abortable<QuicServerConfig> {
+impl ServerConfig for Observed<QuicServerConfig> {
     fn initial_keys(&self, version: u32, id: &ConnectionId) -> Result<Keys, UnsupportedVersion> {
-        self.0.initial_keys(version, id)
+        self.tls.initial_keys(version, id)
     }
 
     fn retry_tag(&self, version: u32, id: &ConnectionId, packet: &[u8]) -> [u8; 16] {
-        self.0.retry_tag(version, id, packet)
+        self.tls.retry_tag(version, id, packet)
     }
 
     fn start_session(self: Arc<Self>, version: u32, params: &TransportParameters) -> Box<dyn Session> {
-        let tls = Arc::clone(&self.0).start_session(version, params);
-        Box::new(AbortableSession { tls, abort: Arc::default() })
+        let tls = Arc::clone(&self.tls).start_session(version, &announced(params, Side::Server));
+        Box::new(ObservedSession::new(tls, self.streams))
     }
 }
 
-struct AbortableSession {
-    tls: Box<dyn Session>,
-    abort: Arc<Abort>,
+/// Returns the transport parameters that the peer receives.
+fn announced(params: &TransportParameters, side: Side) -> TransportParameters {
+    lower_stream_windows(params, side, BASE_STREAM_WINDOW).unwrap_or(*params)
 }
 
-impl AbortableSession {
+struct ObservedSession {
+    tls: Box<dyn Session>,
+    abort: Arc<Abort>,
+    flow: Arc<Flow>,
+}
+
+impl ObservedSession {
+    fn new(tls: Box<dyn Session>, streams: StreamLimits) -> Self {
+        Self { tls, abort: Arc::default(), flow: Arc::new(Flow::new(streams.window, streams.count)) }
+    }
+
     fn observe(&self, keys: KeyPair<Box<dyn PacketKey>>) -> KeyPair<Box<dyn PacketKey>> {
-        let wrap = |key| Box::new(ObservedKey { key: Arc::from(key), abort: Arc::clone(&self.abort) });
+        let wrap = |key| {
+            Box::new(ObservedKey {
+                key: Arc::from(key),
+                abort: Arc::clone(&self.abort),
+                flow: Arc::clone(&self.flow),
+            })
+        };
         KeyPair { local: wrap(keys.local), remote: wrap(keys.remote) }
     }
 }
 
-impl Session for AbortableSession {
+impl Session for ObservedSession {
     fn handshake_data(&self) -> Option<Box<dyn Any>> {
         let protocol = self.tls.handshake_data()?.downcast::<HandshakeData>().ok()?.protocol;
-        Some(Box::new(SessionInfo { protocol: protocol.unwrap_or_default(), abort: Arc::clone(&self.abort) }))
+        Some(Box::new(SessionInfo {
+            protocol: protocol.unwrap_or_default(),
+            abort: Arc::clone(&self.abort),
+            flow: Arc::clone(&self.flow),
+        }))
     }
 
     fn read_handshake(&mut self, buf: &[u8]) -> Result<bool, TransportError> {
@@ -137,19 +167,32 @@ impl Session for AbortableSession {
 struct ObservedKey {
     key: Arc<dyn PacketKey>,
     abort: Arc<Abort>,
+    flow: Arc<Flow>,
 }
 
 impl PacketKey for ObservedKey {
     fn encrypt(&self, number: u64, packet: &mut [u8], header_len: usize) {
         let tag_offset = packet.len() - self.tag_len();
         let (header, frames) = packet[..tag_offset].split_at_mut(header_len);
-        self.abort.on_send(header, frames);
+        if is_short(header) {
+            self.flow.on_send(frames);
+            self.abort.on_send(frames);
+        }
 
         self.key.encrypt(number, packet, header_len);
     }
 
     fn decrypt(&self, number: u64, header: &[u8], payload: &mut BytesMut) -> Result<(), CryptoError> {
         self.key.decrypt(number, header, payload)?;
+        if !is_short(header) {
+            return Ok(());
+        }
+
+        // quinn does not acknowledge a packet that it cannot decrypt.
+        if !self.flow.on_received(payload) {
+            return Err(CryptoError);
+        }
+
         self.abort.on_received(number, header, &self.key);
         Ok(())
     }
@@ -165,6 +208,10 @@ impl PacketKey for ObservedKey {
     fn integrity_limit(&self) -> u64 {
         self.key.integrity_limit()
     }
+}
+
+fn is_short(header: &[u8]) -> bool {
+    header.first().is_some_and(|first| first & LONG_HEADER == 0)
 }
 
 struct SharedHeaderKey(Arc<dyn HeaderKey>);
