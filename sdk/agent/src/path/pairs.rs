@@ -593,7 +593,11 @@ impl Pairs {
 
         let is_via_lower_node =
             |pair: &CandidatePair| matches!(pair.base, Base::Relay(_)) == self.has_lower_id;
-        let mut working = self.valid.iter().filter(|(_, other)| other.is_ready && other.unanswered == 0);
+
+        // A data channel needs a relayed pair on standby, so it cannot make one redundant.
+        let mut working = self.valid.iter().filter(|(pair, other)| {
+            other.is_ready && other.unanswered == 0 && !matches!(pair.base, Base::DataChannel(_))
+        });
         working.any(|(other_pair, other)| {
             if valid.is_double_relayed {
                 other.relay_rank == valid.relay_rank && other.rank() < valid.rank()

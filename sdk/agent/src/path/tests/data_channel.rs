@@ -240,3 +240,23 @@ fn a_cluster_that_becomes_private_closes_the_channel() {
 
     assert_eq!(world.nodes[0].channel.id, None);
 }
+
+#[test]
+fn two_idle_pages_keep_their_standby_pair_without_introductions() {
+    let mut world = World::with_page(true);
+    world.run_for(5 * SECOND);
+
+    // Pages have no UDP socket, so their only relayed pair uses both allocations.
+    for at in [0, 1] {
+        let standby =
+            CandidatePair { base: Base::Relay(ALLOCATION), remote: world.nodes[1 - at].relayed_addr() };
+        world.nodes[at]
+            .path
+            .pairs
+            .retain(|pair| pair == standby || matches!(pair.base, Base::DataChannel(_)));
+    }
+
+    world.run_for(300 * SECOND);
+    assert_eq!(world.kinds(), DIRECT);
+    assert_eq!(world.nodes.each_ref().map(|node| node.introductions), [0, 0]);
+}
