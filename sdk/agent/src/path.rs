@@ -451,6 +451,11 @@ impl PathAgent {
 
     /// Returns the oldest pending output.
     pub(crate) fn poll_output(&mut self) -> Option<Output> {
+        if self.outputs.is_empty() {
+            // Most paths are idle, so they should not each keep a buffer.
+            self.outputs.shrink_to_fit();
+        }
+
         self.outputs.pop_front()
     }
 

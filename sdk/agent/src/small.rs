@@ -70,6 +70,10 @@ impl<K: Ord, V> SmallMap<K, V> {
         self.0.retain_mut(|(key, value)| keeps(key, value));
     }
 
+    pub(crate) fn shrink_to_fit(&mut self) {
+        self.0.shrink_to_fit();
+    }
+
     pub(crate) fn clear(&mut self) {
         self.0.clear();
     }

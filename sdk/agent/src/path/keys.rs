@@ -12,7 +12,6 @@ use std::ops::RangeInclusive;
 
 use meetpoint_proto::{NodeId, TicketId};
 
-use crate::small::SmallSet;
 use crate::stun::{CheckName, Datagram, Key, TransactionId};
 
 /// Tickets whose keys are kept: both sides may have asked at once, and each side may have seen
@@ -44,8 +43,7 @@ pub(super) struct Keys {
     tickets: VecDeque<TicketKeys>,
     /// The newest ticket under which a check of this node was answered: the peer has it for certain.
     proven: Option<TicketId>,
-    seen: SmallSet<TransactionId>,
-    seen_order: VecDeque<TransactionId>,
+    seen: VecDeque<TransactionId>,
 }
 
 impl Keys {
@@ -55,8 +53,7 @@ impl Keys {
             takes_short_names: false,
             tickets: VecDeque::new(),
             proven: None,
-            seen: SmallSet::default(),
-            seen_order: VecDeque::new(),
+            seen: VecDeque::new(),
         }
     }
 
@@ -83,6 +80,7 @@ impl Keys {
                 self.tickets.remove(oldest);
             }
         }
+        self.tickets.reserve_exact(1);
         self.tickets.push_front(keys);
     }
 
@@ -111,15 +109,12 @@ impl Keys {
 
     /// False if this check came before. Each check has a transaction id of its own.
     pub(super) fn is_new(&mut self, id: TransactionId) -> bool {
-        if !self.seen.insert(id) {
+        if self.seen.contains(&id) {
             return false;
         }
-        self.seen_order.push_back(id);
-        if self.seen_order.len() > MAX_SEEN_TRANSACTIONS
-            && let Some(oldest) = self.seen_order.pop_front()
-        {
-            self.seen.remove(&oldest);
-        }
+
+        self.seen.truncate(MAX_SEEN_TRANSACTIONS - 1);
+        self.seen.push_front(id);
         true
     }
 }
@@ -225,9 +220,6 @@ mod tests {
             (0..MAX_SEEN_TRANSACTIONS * 3).map(|_| TransactionId::random(&mut rng)).collect();
         assert!(ids.iter().all(|id| known.is_new(*id)));
         assert!(!known.is_new(ids[MAX_SEEN_TRANSACTIONS * 3 - 1]));
-        assert_eq!(
-            (known.seen.len(), known.seen_order.len()),
-            (MAX_SEEN_TRANSACTIONS, MAX_SEEN_TRANSACTIONS)
-        );
+        assert_eq!(known.seen.len(), MAX_SEEN_TRANSACTIONS);
     }
 }

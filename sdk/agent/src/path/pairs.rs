@@ -194,6 +194,13 @@ impl Pairs {
         Self { has_lower_id, ..Self::default() }
     }
 
+    /// Frees the spare capacity that hole punching has left behind.
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.valid.shrink_to_fit();
+        self.inbound.shrink_to_fit();
+        self.relays.shrink_to_fit();
+    }
+
     /// Returns the pair that carries data.
     pub(super) fn selected(&self) -> Option<CandidatePair> {
         self.selected

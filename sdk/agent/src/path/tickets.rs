@@ -80,6 +80,7 @@ impl PathAgent {
             self.supersede_idle_tickets();
         }
         self.tickets.insert(ticket, punch);
+        self.tickets.shrink_to_fit();
         self.run_ticket(now, cx, ticket);
 
         if introduced.is_active && !is_idle_direct {
@@ -179,6 +180,8 @@ impl PathAgent {
     pub(super) fn end_ticket(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
         self.timers.set(Timer::Ticket(ticket), None);
         let Some(punch) = self.tickets.remove(&ticket) else { return };
+        self.tickets.shrink_to_fit();
+        self.pairs.shrink_to_fit();
 
         // A direct outcome is reported as soon as the pair is verified, so only relayed and failed
         // outcomes are reported here.
