@@ -103,6 +103,7 @@ impl Broker {
                 let rtt = rtt_us.map(|us| Duration::from_micros(u64::from(us)));
                 self.handle_ticket_result(now, conn, ticket, (outcome, rtt));
             }
+            ClientMessage::Decline { ticket, code } => self.handle_decline(conn, ticket, code),
             ClientMessage::PathEnded { peer } => {
                 self.release_watch(now, conn, peer);
                 self.path_ended(conn, peer);

@@ -115,6 +115,7 @@ impl Broker {
             presences: [requester.id, target.id],
         };
         let record = Ticket {
+            request: for_requester.requests.first().copied(),
             cluster: requester.cluster.clone(),
             asker: requester_conn,
             target: target_conn,

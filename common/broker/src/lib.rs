@@ -45,6 +45,7 @@ mod candidates;
 mod clusters;
 mod connection;
 mod contention;
+mod declines;
 mod directory;
 mod discovery;
 mod dormancy;

@@ -132,6 +132,8 @@ pub(crate) struct Contender {
 /// A running ticket.
 #[derive(Debug)]
 pub(crate) struct Ticket {
+    /// The number of the connect request for which the ticket was issued.
+    pub(crate) request: Option<u32>,
     pub(crate) cluster: ClusterName,
     pub(crate) asker: ConnId,
     pub(crate) target: ConnId,

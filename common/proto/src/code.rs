@@ -291,6 +291,9 @@ codes! {
         "the peer did not respond directly or through a relay; check that it is still online. The operator \
          can run `meetpoint status` to confirm that all seeds are up and a relay is configured \
          (`relay-ip`), and then check the relay's ports and quotas";
+    /// One of the two nodes has reached its maximum number of peers.
+    MaxPeers = "max_peers",
+        "the peer has reached its `max_peers` limit; try again later, or raise `max_peers` on the peer";
     /// The pass (JWT) is not valid for this node and cluster.
     BadPass = "bad_pass",
         "the pass (JWT) is not valid for this node and cluster; check its claims, and make sure that its \
@@ -337,6 +340,7 @@ impl Code {
                 | Self::ClusterChanged
                 | Self::HandshakeTimeout
                 | Self::KeysUnavailable
+                | Self::MaxPeers
                 | Self::NoCandidates
                 | Self::NoPath
                 | Self::PassExpired

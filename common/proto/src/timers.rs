@@ -32,6 +32,10 @@ impl<K: Ord + Clone> Timers<K> {
             Some(at) => self.by_key.insert(key.clone(), at),
             None => self.by_key.remove(&key),
         };
+        if former == at {
+            return;
+        }
+
         if let Some(former) = former {
             self.queue.remove(&(former, key.clone()));
         }

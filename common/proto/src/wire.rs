@@ -218,6 +218,14 @@ pub enum ClientMessage {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         rtt_us: Option<u32>,
     },
+    /// The node has no capacity for an introduction. Only for servers from [`IGNORES_NEW_TYPES`]
+    /// on.
+    Decline {
+        /// The ticket of the introduction.
+        ticket: TicketId,
+        /// Either [`Code::MaxPeers`] or [`Code::TooManyIntroductions`].
+        code: Code,
+    },
     /// The last connection to a peer is closed, and its path given up. Only for servers from [`IGNORES_NEW_TYPES`] on.
     PathEnded {
         /// The peer.

@@ -368,6 +368,19 @@ fn side_with_the_shorter_round_trip_waits() {
 }
 
 #[test]
+fn a_declined_introduction_fails_the_request() {
+    let (mut rig, a, b) = two_behind_nats();
+    rig.say(a, connect("node-2", false));
+    let ticket = rig.introductions(b)[0].ticket;
+
+    rig.say(b, ClientMessage::Decline { ticket, code: Code::AccessDenied });
+    assert_eq!(rig.connect_failure(a), None, "a node cannot choose an arbitrary error");
+
+    rig.say(b, ClientMessage::Decline { ticket, code: Code::MaxPeers });
+    assert_eq!(rig.connect_failure(a), Some(Code::MaxPeers));
+}
+
+#[test]
 fn a_rate_limit_report_only_reaches_a_peer_that_was_introduced() {
     let (mut rig, a, b) = two_behind_nats();
     let report = ClientMessage::RateLimited { peer: NodeId::from(&key(2)), limit: RelayLimit::Allocation };

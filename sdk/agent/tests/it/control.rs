@@ -89,6 +89,7 @@ const RETRIED: &[Code] = &[
     Code::PeerOffline,
     Code::NoCandidates,
     Code::TooManyIntroductions,
+    Code::MaxPeers,
     Code::NoLeases,
     Code::LeaseLost,
     Code::TooManyLeases,

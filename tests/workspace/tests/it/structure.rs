@@ -147,7 +147,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "pages",
             "candidates",
             "directory introduce judge passes",
-            "absence access announcements clusters connection contention discovery dormancy guest handshake leases listings liveness membership observations pairs paths \
+            "absence access announcements clusters connection contention declines discovery dormancy guest handshake leases listings liveness membership observations pairs paths \
              pacing permits refused relay_choice relayed removals reports requests resumption retries returns rooms round_trips sites suspicions tickets views wall witnesses",
             "introducer",
         ],
