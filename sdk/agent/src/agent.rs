@@ -10,6 +10,7 @@
 //! * `sites` orders the STUN servers and relays by preference.
 //! * `peers` handles introductions (the server's instructions for reaching a peer) and the outputs
 //!   of the path state machines.
+//! * `capacity` limits the number of peers and attempts, and handles overload.
 //! * `requests` handles connect requests from the application and from the agent itself.
 //! * `relays` reacts to changes in relay allocations.
 //! * `relay_choice` helps the server choose between several relays.
@@ -23,6 +24,7 @@
 //! * `power` saves power while the node is idle, dormant or suspended.
 
 mod access;
+mod capacity;
 mod data_channels;
 mod detours;
 mod head_start;
@@ -68,16 +70,17 @@ use crate::relay::{RelaySet, Relays, Survey};
 use crate::requests::Requests;
 use crate::rooms::Rooms;
 use crate::stun::{Class, Datagram, Method};
+use capacity::Tickets;
 use membership::ReportedCandidates;
 use offers::Offers;
-use peers::{Peer, Tickets};
+use peers::Peer;
 use power::PowerState;
 use rendezvous::Rendezvous;
 pub use rendezvous::Serving;
 use sites::{RelayList, Sites};
 use stale_socket::StaleSocket;
 
-/// Announced peers whose arrival is noticed; a server announces 100.
+/// Announced peers whose arrival is noticed, unless `max_peers` is higher.
 const MAX_PRESENT_PEERS: usize = 1_024;
 
 /// The agent's timers.
@@ -89,6 +92,7 @@ enum Timer {
     /// Extra sockets that nothing needs are closed.
     Sockets,
     Request(u32),
+    RequestQueue,
     Repair(NodeId),
     NewAddress,
     Relay,
@@ -135,6 +139,8 @@ pub struct Agent {
     present: BTreeSet<NodeId>,
     /// Peers that this node was introduced to, with their paths.
     peers: BTreeMap<NodeId, Peer>,
+    /// The folded name of each entry in `peers`.
+    peer_names: BTreeSet<(String, NodeId)>,
     tickets: Tickets,
     /// Limits the packets of all paths together.
     budget: path::Budget,
@@ -146,6 +152,7 @@ pub struct Agent {
     source: Option<IpAddr>,
     /// Removed peers, and when the last certificate of each ends, in seconds since 1970.
     revoked: BTreeMap<NodeId, u64>,
+    revoked_by_expiry: BTreeSet<(u64, NodeId)>,
     rendezvous: Rendezvous,
     /// How long a detour has to be quicker before it is taken. `None`: detours are off.
     detours: Option<Duration>,
@@ -202,12 +209,14 @@ impl Agent {
             uses_permits: false,
             present: BTreeSet::new(),
             peers: BTreeMap::new(),
+            peer_names: BTreeSet::new(),
             tickets: Tickets::default(),
             budget: path::Budget::default(),
             repairs: BTreeMap::new(),
             stranded: BTreeSet::new(),
             source: None,
             revoked: BTreeMap::new(),
+            revoked_by_expiry: BTreeSet::new(),
             rendezvous: Rendezvous::default(),
             detours: None,
             data_channel_end: None,
@@ -319,6 +328,7 @@ impl Agent {
             return;
         }
         self.control.start_clock(now);
+        self.detect_overload(now);
         match input {
             Input::Interfaces { list, port_v4, port_v6 } => {
                 let reach = self.network.reach().cloned();
@@ -393,6 +403,8 @@ impl Agent {
 
     /// Handles expired timers. Call it when the time from [`Agent::poll_timeout`] has come; early or late is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
+        self.detect_overload(now);
+
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
                 Timer::Control => self.control(now, |control, env| control.handle_timeout(env, now)),
@@ -400,6 +412,7 @@ impl Agent {
                 Timer::Path(peer) => self.run_path(now, peer),
                 Timer::Sockets => self.close_sockets(now),
                 Timer::Request(number) => self.send_request(now, number),
+                Timer::RequestQueue => self.send_queued_requests(now),
                 Timer::Repair(peer) => self.repair(now, peer),
                 Timer::NewAddress => self.review_paths(now),
                 Timer::Relay => self.run_relays(now),
@@ -446,6 +459,7 @@ impl Agent {
             self.timers = Timers::new();
             return;
         }
+        self.send_queued_requests(now);
         self.review_power(now);
         self.review_socket(now);
         self.review_urgency(now);
@@ -579,7 +593,8 @@ impl Agent {
             return;
         };
         if peer.id != self.id {
-            if self.present.len() < MAX_PRESENT_PEERS && self.present.insert(peer.id) {
+            if self.present.len() < MAX_PRESENT_PEERS.max(self.env.max_peers) && self.present.insert(peer.id)
+            {
                 self.requests.arrived(now, &peer.id, &name);
             }
             self.rendezvous.peer_classified(peer.id, peer.class);

@@ -3,13 +3,13 @@
 
 mod quiet;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 
-use meetpoint_proto::ClusterNetwork;
 use meetpoint_proto::id::InstanceId;
 use meetpoint_proto::rules::UNSOLICITED_MS;
 use meetpoint_proto::wire::{ClientMessage, Pass};
+use meetpoint_proto::{ClusterNetwork, Timers};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use web_time::{Duration, Instant};
@@ -60,30 +60,34 @@ pub(crate) struct Env {
 /// own, since checks keep its path.
 #[derive(Debug, Default)]
 struct RecentDestinations {
-    last: BTreeMap<IpAddr, Instant>,
+    expiries: Timers<IpAddr>,
+    len: usize,
     /// Set when addresses were evicted: until this time, any address may have been a destination.
     lost_until: Option<Instant>,
 }
 
-/// Addresses remembered. A node sends to its servers and its peers.
+/// The number of addresses to remember, in addition to one for each of `max_peers`.
 const MAX_DESTINATIONS: usize = 1_024;
 const DESTINATION_LIFETIME: Duration = Duration::from_millis(UNSOLICITED_MS);
 
 impl RecentDestinations {
-    fn note(&mut self, now: Instant, ip: IpAddr) {
-        if self.last.len() >= MAX_DESTINATIONS && !self.last.contains_key(&ip) {
-            self.last.retain(|_, at| now < *at + DESTINATION_LIFETIME);
+    fn note(&mut self, now: Instant, ip: IpAddr, max_peers: usize) {
+        while self.expiries.pop_due(now).is_some() {
+            self.len -= 1;
         }
-        if self.last.len() >= MAX_DESTINATIONS && !self.last.contains_key(&ip) {
+
+        let is_new = self.expiries.get(&ip).is_none();
+        if is_new && self.len >= MAX_DESTINATIONS.saturating_add(max_peers) {
             self.lost_until = Some(now + DESTINATION_LIFETIME);
         } else {
-            self.last.insert(ip, now);
+            self.len += usize::from(is_new);
+            self.expiries.set(ip, Some(now + DESTINATION_LIFETIME));
         }
     }
 
     fn contains(&self, now: Instant, ip: IpAddr) -> bool {
         self.lost_until.is_some_and(|until| now < until)
-            || self.last.get(&ip).is_some_and(|at| now < *at + DESTINATION_LIFETIME)
+            || self.expiries.get(&ip).is_some_and(|until| now < until)
     }
 }
 
@@ -158,7 +162,7 @@ impl Env {
         }
 
         if matches!(socket, Socket::Main | Socket::Extra(_)) {
-            self.sent.note(now, to.ip());
+            self.sent.note(now, to.ip(), self.max_peers);
         }
         self.push(Output::Transmit { socket, to, payload, ttl });
     }

@@ -191,6 +191,8 @@ pub(crate) enum Input<'a> {
     Release,
     /// An upgrade attempt's [`Output::Introduce`] request was not granted.
     IntroductionFailed,
+    /// One of the nodes has no capacity for this ticket.
+    Declined(TicketId),
     /// The peer is no longer a member. Cancels all tickets and closes the path.
     Revoked,
 }
@@ -249,6 +251,8 @@ pub(crate) enum Output {
     Outcome { ticket: TicketId, outcome: TicketOutcome, rtt: Option<Duration> },
     /// A ticket has finished. The plan is included for use in error messages.
     TicketEnded { ticket: TicketId, plan: Plan },
+    /// A ticket is about to expire without a path, after waiting for its turn to guess ports.
+    Starved(TicketId),
     /// This node's NAT assigns ports sequentially, and the last known port is now out of date.
     PortsUsed,
     /// The path only existed for a server-initiated connectivity test and can be released.
@@ -409,6 +413,7 @@ impl PathAgent {
             }
             Input::Release => self.release(cx),
             Input::IntroductionFailed => self.schedule_upgrade(now, cx),
+            Input::Declined(ticket) => self.end_ticket(now, cx, ticket),
             Input::Revoked => {
                 self.end_all_tickets(now, cx);
                 self.release(cx);
@@ -500,9 +505,9 @@ impl PathAgent {
         !self.detours.is_empty()
     }
 
-    /// Returns the extra sockets that must stay open for this path.
-    pub(crate) fn extra_sockets(&self) -> impl Iterator<Item = u16> + '_ {
-        self.pairs.extra_sockets()
+    /// Returns the number of active tickets.
+    pub(crate) fn ticket_count(&self) -> usize {
+        self.tickets.len()
     }
 
     /// Returns whether the path is using an allocation or may need one soon. Tickets that arrived
@@ -565,6 +570,8 @@ impl PathAgent {
                 self.push(Output::Path(None));
             }
         }
+
+        cx.budget.sockets.set_used(self.peer, self.pairs.extra_sockets().collect());
     }
 
     /// Sends the consent checks that are due and handles pairs that have stopped responding.

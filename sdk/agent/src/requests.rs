@@ -3,16 +3,33 @@
 //! The table holds both the application's requests and those the agent issues to repair a lost
 //! path. It assigns its own request IDs for use on the wire, so the two kinds cannot collide.
 //! Requests survive the loss of the control connection and are resent after the node rejoins.
+//!
+//! Only a few requests are sent to the server at a time. The others wait in a queue, so that a
+//! burst neither exceeds the server's limits nor starts more attempts than the node can complete.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use meetpoint_proto::name::means_node;
+use meetpoint_proto::name::{folded_name, means_node};
 use meetpoint_proto::wire::ClientMessage;
 use meetpoint_proto::{Certificate, NodeId, NodeName, TicketId};
-use web_time::Instant;
+use web_time::{Duration, Instant};
 
-/// Requests at once: more than any application waits for, and a bound on what it can pile up.
-pub(crate) const MAX_REQUESTS: usize = 1_024;
+use crate::small::SmallMap;
+
+/// The maximum number of open requests, in addition to one for each of `max_peers`.
+const MAX_REQUESTS: usize = 1_024;
+/// The maximum number of requests in flight. Every server version accepts this many.
+const MAX_IN_FLIGHT: usize = 64;
+/// How long an unfinished request counts as in flight. Its peer may be offline indefinitely.
+const FLIGHT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A key by which requests are looked up.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Key {
+    Node(NodeId),
+    Name(String),
+    Ticket(TicketId),
+}
 
 /// The purpose of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,12 +53,36 @@ pub(crate) struct Request {
     /// When the application asked, or when the peer that it waited for came.
     pub(crate) since: Instant,
     /// The introduction that answers the request.
-    pub(crate) ticket: Option<TicketId>,
+    ticket: Option<TicketId>,
     /// How often the server has deferred the request.
     pub(crate) deferrals: u32,
+    /// Whether the request was repeated because this node was short of CPU time.
+    pub(crate) was_overloaded: bool,
+    is_queued: bool,
 }
 
 impl Request {
+    /// Returns whether the request has been sent, and is waiting for an introduction.
+    pub(crate) fn awaits_introduction(&self) -> bool {
+        self.ticket.is_none() && !self.is_queued
+    }
+
+    fn key(&self) -> Key {
+        self.peer.parse().map_or_else(|_| Key::Name(folded_name(&self.peer)), Key::Node)
+    }
+
+    fn is_background(&self) -> bool {
+        !matches!(self.purpose, Purpose::Application(_))
+    }
+
+    fn is_urgent(&self) -> bool {
+        match self.purpose {
+            Purpose::Application(_) => !self.wait,
+            Purpose::Repair(_) | Purpose::Roam(_) => true,
+            Purpose::Upgrade(_) => false,
+        }
+    }
+
     /// True if the request means this peer.
     pub(crate) fn means(&self, node: &NodeId, name: &NodeName) -> bool {
         means_node(&self.peer, node, name.as_str())
@@ -67,12 +108,21 @@ impl Request {
 pub(crate) struct Requests {
     open: BTreeMap<u32, Request>,
     by_application: BTreeMap<u32, u32>,
+    index: BTreeSet<(Key, u32)>,
+    urgent: usize,
+    /// The requests that wait to be sent, each with whether it is the agent's own. The
+    /// application's requests come first.
+    queue: BTreeSet<(bool, u32)>,
+    /// When each request stops counting toward [`MAX_IN_FLIGHT`].
+    in_flight: SmallMap<u32, Instant>,
+    /// When a request last received its introduction.
+    pub(crate) answered_at: Option<Instant>,
     last: u32,
 }
 
 impl Requests {
-    pub(crate) fn is_full(&self) -> bool {
-        self.open.len() >= MAX_REQUESTS
+    pub(crate) fn is_full(&self, max_peers: usize) -> bool {
+        self.open.len() >= MAX_REQUESTS.saturating_add(max_peers)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -90,17 +140,61 @@ impl Requests {
         if let Purpose::Application(request) = purpose {
             self.by_application.insert(request, self.last);
         }
-        let request = Request { purpose, peer, wait, since: now, ticket: None, deferrals: 0 };
+        let request = Request {
+            purpose,
+            peer,
+            wait,
+            since: now,
+            ticket: None,
+            deferrals: 0,
+            was_overloaded: false,
+            is_queued: false,
+        };
+        self.index.insert((request.key(), self.last));
+        self.urgent += usize::from(request.is_urgent());
         self.open.insert(self.last, request);
         self.last
     }
 
+    /// Queues a request for the server.
+    pub(crate) fn enqueue(&mut self, number: u32) {
+        let Some(request) = self.open.get_mut(&number) else { return };
+        request.is_queued = true;
+        self.queue.insert((request.is_background(), number));
+        self.in_flight.remove(&number);
+    }
+
+    /// Returns the next queued request, if it may be sent now.
+    pub(crate) fn poll_message(&mut self, now: Instant) -> Option<ClientMessage> {
+        self.in_flight.retain(|_, until| now < *until);
+        if self.in_flight.len() >= MAX_IN_FLIGHT {
+            return None;
+        }
+
+        let (_, number) = self.queue.pop_first()?;
+        let request = self.open.get_mut(&number)?;
+        request.is_queued = false;
+        self.in_flight.insert(number, now + FLIGHT_TIMEOUT);
+        Some(request.message(number))
+    }
+
+    /// Returns the latest time at which the next queued request may be sent.
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        if self.queue.is_empty() { None } else { self.in_flight.values().copied().min() }
+    }
+
+    /// Empties the queue after the loss of the server. The requests stay open.
+    pub(crate) fn clear_queue(&mut self) {
+        self.in_flight.clear();
+        for (_, number) in std::mem::take(&mut self.queue) {
+            self.open.entry(number).and_modify(|request| request.is_queued = false);
+        }
+    }
+
     /// Notes that a peer has joined. The time spent waiting for it does not count for the path.
     pub(crate) fn arrived(&mut self, now: Instant, node: &NodeId, name: &NodeName) {
-        let waits =
-            |request: &&mut Request| request.wait && request.ticket.is_none() && request.means(node, name);
-        for request in self.open.values_mut().filter(waits) {
-            request.since = now;
+        for number in self.find_peer(node, name, |request| request.wait && request.ticket.is_none()) {
+            self.open.entry(number).and_modify(|request| request.since = now);
         }
     }
 
@@ -114,6 +208,14 @@ impl Requests {
 
     pub(crate) fn take(&mut self, number: u32) -> Option<Request> {
         let request = self.open.remove(&number)?;
+        self.urgent -= usize::from(request.is_urgent());
+        self.queue.remove(&(request.is_background(), number));
+        self.in_flight.remove(&number);
+
+        self.index.remove(&(request.key(), number));
+        if let Some(ticket) = request.ticket {
+            self.index.remove(&(Key::Ticket(ticket), number));
+        }
         if let Purpose::Application(application) = request.purpose {
             self.by_application.remove(&application);
         }
@@ -135,22 +237,25 @@ impl Requests {
     pub(crate) fn detach(&mut self, matches: impl Fn(&Request) -> bool) -> Vec<u32> {
         let numbers = self.numbers(|request| request.ticket.is_some() && matches(request));
         for number in &numbers {
-            self.open.entry(*number).and_modify(|request| request.ticket = None);
+            self.take_ticket(*number);
         }
         numbers
     }
 
+    /// Detaches one request from its ticket, and returns the ticket.
+    pub(crate) fn take_ticket(&mut self, number: u32) -> Option<TicketId> {
+        let ticket = self.open.get_mut(&number)?.ticket.take()?;
+        self.index.remove(&(Key::Ticket(ticket), number));
+        Some(ticket)
+    }
+
     /// Returns whether a connect call or a broken path depends on the server now.
     pub(crate) fn is_any_urgent(&self) -> bool {
-        self.open.values().any(|request| match request.purpose {
-            Purpose::Application(_) => !request.wait,
-            Purpose::Repair(_) | Purpose::Roam(_) => true,
-            Purpose::Upgrade(_) => false,
-        })
+        self.urgent > 0
     }
 
     pub(crate) fn of_ticket(&self, ticket: TicketId) -> Vec<u32> {
-        self.numbers(|request| request.ticket == Some(ticket))
+        self.find(Key::Ticket(ticket), |_| true)
     }
 
     /// The requests that a path to this peer fulfils. A relayed path does not fulfil an upgrade that still waits for its ticket.
@@ -158,21 +263,45 @@ impl Requests {
         let is_open = |request: &Request| {
             matches!(request.purpose, Purpose::Upgrade(_)) && request.ticket.is_none() && !is_direct
         };
-        self.numbers(|request| request.means(node, name) && !is_open(request))
+        self.find_peer(node, name, |request| !is_open(request))
     }
 
     /// The numbers of the agent's own requests for this peer.
     pub(crate) fn of_agent(&self, peer: NodeId) -> Vec<u32> {
         let own = [Purpose::Repair(peer), Purpose::Roam(peer), Purpose::Upgrade(peer)];
-        self.numbers(|request| own.contains(&request.purpose))
+        self.find(Key::Node(peer), |request| own.contains(&request.purpose))
     }
 
     pub(crate) fn unanswered_upgrade(&self, peer: NodeId) -> Option<u32> {
-        self.numbers(|request| request.purpose == Purpose::Upgrade(peer) && request.ticket.is_none()).pop()
+        self.find(Key::Node(peer), |request| {
+            request.purpose == Purpose::Upgrade(peer) && request.ticket.is_none()
+        })
+        .pop()
     }
 
     pub(crate) fn of_roaming(&self, peer: NodeId) -> Vec<u32> {
-        self.numbers(|request| request.purpose == Purpose::Roam(peer))
+        self.find(Key::Node(peer), |request| request.purpose == Purpose::Roam(peer))
+    }
+
+    /// Returns the matching requests that refer to a peer by its ID or name.
+    pub(crate) fn find_peer(
+        &self,
+        node: &NodeId,
+        name: &NodeName,
+        fits: impl Fn(&Request) -> bool,
+    ) -> Vec<u32> {
+        if self.is_empty() {
+            return Vec::new();
+        }
+
+        let mut numbers = self.find(Key::Node(*node), &fits);
+        numbers.extend(self.find(Key::Name(folded_name(name.as_str())), &fits));
+        numbers
+    }
+
+    fn find(&self, key: Key, fits: impl Fn(&Request) -> bool) -> Vec<u32> {
+        let numbers = self.index.range((key.clone(), 0)..=(key, u32::MAX)).map(|(_, number)| *number);
+        numbers.filter(|number| self.open.get(number).is_some_and(&fits)).collect()
     }
 
     fn numbers(&self, fits: impl Fn(&Request) -> bool) -> Vec<u32> {
@@ -183,6 +312,7 @@ impl Requests {
     /// the oldest.
     pub(crate) fn answer(
         &mut self,
+        now: Instant,
         numbers: &[u32],
         ticket: TicketId,
         peer: &Certificate,
@@ -192,6 +322,8 @@ impl Requests {
             let Some(request) = self.open.get_mut(number) else { continue };
             if request.ticket.is_none() && request.means(&peer.node, &peer.name) {
                 request.ticket = Some(ticket);
+                self.index.insert((Key::Ticket(ticket), *number));
+                self.answered_at = Some(now);
                 since = Some(since.map_or(request.since, |since: Instant| since.min(request.since)));
             }
         }

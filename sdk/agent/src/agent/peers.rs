@@ -8,12 +8,11 @@
 //! Without a ticket, nothing is sent to a peer. Each ticket is single-use and must be accompanied
 //! by a peer certificate signed with the cluster key.
 
-use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::certificate::CertificateError;
-use meetpoint_proto::name::means_node;
+use meetpoint_proto::name::folded_name;
 use meetpoint_proto::wire::{
     Candidate, CandidateKind, CertificateText, ClientMessage, Introduction, MAX_RELAY_CANDIDATES,
     MEMBER_RELAY_IP, Refusal, RevocationText, TicketOutcome,
@@ -29,22 +28,12 @@ use crate::path::{
     self, Context, Input, Output as PathOutput, PathAgent, Plan, Reason, TicketKeys, TicketParams,
 };
 use crate::requests::Purpose;
-use crate::small::{SmallMap, SmallSet};
+use crate::small::SmallSet;
 use crate::stun::{Datagram, Key};
 
-/// The maximum number of peers that have a path or a ticket.
-pub(super) const MAX_PEERS: usize = 1_024;
-/// The maximum number of tickets that can be active at once.
-const MAX_TICKETS: usize = 256;
-/// The number of used tickets to remember for replay detection. Any older ticket will have long
-/// since expired.
-const MAX_USED_TICKETS: usize = 4_096;
-/// The maximum number of revocations to remember. Beyond this limit, the revocation that expires
-/// first is evicted.
+/// The number of revocations above which expired ones are removed. If `max_peers` more are still
+/// in effect, the one that expires first is evicted.
 const MAX_REVOKED_PEERS: usize = 1_024;
-/// The maximum number of introductions a node requests at once after a network change. The server
-/// limits how many it grants.
-const MAX_REINTRODUCTIONS: usize = 32;
 /// The delay before retrying a request that failed because the peer's certificate was expired or
 /// not yet valid. The delay gives both nodes time to obtain new certificates.
 const CERTIFICATE_RETRY_DELAY_MS: u64 = 1_000;
@@ -67,67 +56,9 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    /// Returns whether `name_or_id` refers to this peer. A name only matches while the peer is
-    /// online.
-    pub(super) fn matches_name_or_id(&self, id: &NodeId, name_or_id: &str) -> bool {
-        means_node(name_or_id, id, self.name.as_str())
-            && (self.is_present || name_or_id.parse::<NodeId>().is_ok())
-    }
-
     /// Returns whether the peer has an open, direct path.
     pub(super) fn is_direct(&self) -> bool {
         self.path.kind() == Some(PathKind::Direct)
-    }
-}
-
-/// The active tickets, and the IDs of recently used ones.
-#[derive(Debug, Default)]
-pub(super) struct Tickets {
-    active: SmallMap<TicketId, NodeId>,
-    used: BTreeSet<TicketId>,
-    /// The entries of `used`, oldest first.
-    used_order: VecDeque<TicketId>,
-}
-
-impl Tickets {
-    /// Returns whether any ticket is active.
-    pub(super) fn has_active(&self) -> bool {
-        !self.active.is_empty()
-    }
-
-    /// Returns whether a ticket for this peer is active.
-    pub(super) fn has_active_for(&self, peer: &NodeId) -> bool {
-        self.active.values().any(|other| other == peer)
-    }
-
-    /// Returns whether this ticket has been accepted before.
-    pub(super) fn is_used(&self, ticket: &TicketId) -> bool {
-        self.used.contains(ticket)
-    }
-
-    /// Marks a ticket as active and used.
-    ///
-    /// # Errors
-    /// Fails without changing any state if too many tickets are active or this one has already been
-    /// used.
-    fn activate(&mut self, peer: &NodeId, ticket: TicketId) -> Result<(), Refusal> {
-        if self.active.len() >= MAX_TICKETS {
-            return Err(Refusal::new(Code::TooManyIntroductions));
-        }
-        if !self.used.insert(ticket) {
-            return Err(Refusal::new(Code::NoPath)
-                .detail("the ticket for this connection attempt has already been used"));
-        }
-
-        self.active.insert(ticket, *peer);
-        self.used_order.push_back(ticket);
-        if self.used_order.len() > MAX_USED_TICKETS
-            && let Some(oldest) = self.used_order.pop_front()
-        {
-            self.used.remove(&oldest);
-        }
-
-        Ok(())
     }
 }
 
@@ -140,8 +71,10 @@ impl Agent {
             Err(refusal) => {
                 self.env.counters.tickets_refused += 1;
 
-                // A retry delay means that the certificate was outside its validity period.
-                if refusal.retry_after_ms.is_some() {
+                if matches!(refusal.code, Code::MaxPeers | Code::TooManyIntroductions) {
+                    self.decline(introduction.ticket, refusal.code);
+                } else if refusal.retry_after_ms.is_some() {
+                    // The certificate was outside its validity period.
                     self.control.check_clock(&mut self.env, now);
                 }
 
@@ -160,18 +93,23 @@ impl Agent {
     ) -> Result<Certificate, Refusal> {
         let certificate = self.verify_peer(now, &introduction.certificate)?;
         self.check_permit(introduction)?;
-        self.take_ticket(&certificate.node, introduction.ticket)?;
+        self.take_ticket(now, &certificate.node, introduction.ticket)?;
 
         Ok(certificate)
     }
 
-    /// Marks a ticket as used, unless it is a replay or would exceed the peer or ticket limit.
-    pub(super) fn take_ticket(&mut self, peer: &NodeId, ticket: TicketId) -> Result<(), Refusal> {
-        if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(peer) {
-            return Err(Refusal::new(Code::TooManyIntroductions));
+    /// Returns the peer with this name or ID if it has an open path. A name only matches while the
+    /// peer is online.
+    pub(super) fn find_open_path(&self, name_or_id: &str) -> Option<NodeId> {
+        if let Ok(id) = name_or_id.parse() {
+            return self.peers.get(&id)?.path.is_open().then_some(id);
         }
 
-        self.tickets.activate(peer, ticket)
+        let first = (folded_name(name_or_id), NodeId::from_bytes([0; 32]));
+        let named = self.peer_names.range(&first..).take_while(|(name, _)| *name == first.0);
+        named
+            .map(|(_, id)| *id)
+            .find(|id| self.peers.get(id).is_some_and(|peer| peer.is_present && peer.path.is_open()))
     }
 
     /// Verifies that a certificate belongs to another current member of this node's cluster.
@@ -220,7 +158,7 @@ impl Agent {
                 .detail("the peer's identity does not match the requested node");
             self.fail_request(now, number, refusal);
         }
-        let since = self.requests.answer(&introduction.requests, ticket, certificate).unwrap_or(now);
+        let since = self.requests.answer(now, &introduction.requests, ticket, certificate).unwrap_or(now);
 
         let introduced = TicketParams {
             keys: TicketKeys {
@@ -252,7 +190,9 @@ impl Agent {
         });
         if peer.name != certificate.name {
             self.env.event(Event::PeerRenamed(id));
+            self.peer_names.remove(&(folded_name(peer.name.as_str()), id));
         }
+        self.peer_names.insert((folded_name(certificate.name.as_str()), id));
 
         peer.name = certificate.name.clone();
         peer.is_present = true;
@@ -272,7 +212,7 @@ impl Agent {
     /// Adds candidates that arrive while a ticket is active. Only relayed addresses can arrive
     /// after the introduction, so other kinds are ignored.
     pub(super) fn on_late_candidates(&mut self, now: Instant, ticket: TicketId, candidates: &[Candidate]) {
-        let Some(&peer) = self.tickets.active.get(&ticket) else { return };
+        let Some(peer) = self.tickets.peer(&ticket) else { return };
 
         let remotes: Vec<SocketAddr> = candidates
             .iter()
@@ -342,10 +282,10 @@ impl Agent {
         }
     }
 
-    /// Returns up to [`MAX_REINTRODUCTIONS`] peers that have an open path.
+    /// Returns the peers that have an open path.
     pub(super) fn peers_to_reintroduce(&self) -> Vec<NodeId> {
         let connected = self.peers.iter().filter(|(_, peer)| peer.path.is_open());
-        connected.map(|(id, _)| *id).take(MAX_REINTRODUCTIONS).collect()
+        connected.map(|(id, _)| *id).collect()
     }
 
     /// Handles the expired timers of a peer's path.
@@ -357,6 +297,7 @@ impl Agent {
     /// Calls `run` on a peer's path, then drains the path's outputs and updates its timer. The peer
     /// is removed once its path has finished.
     fn with_path(&mut self, now: Instant, peer: NodeId, run: impl FnOnce(&mut PathAgent, &mut Context<'_>)) {
+        self.budget.scale(self.peers.len());
         let has_choice = self.has_relay_choice();
         let Some(Peer { path, .. }) = self.peers.get_mut(&peer) else { return };
 
@@ -381,7 +322,9 @@ impl Agent {
         let deadline = self.peers.get(&peer).and_then(|peer| peer.path.poll_timeout());
         self.timers.set(Timer::Path(peer), deadline);
 
-        if self.peers.get(&peer).is_some_and(|peer| peer.path.is_finished()) {
+        if let Some(finished) = self.peers.get(&peer).filter(|peer| peer.path.is_finished()) {
+            self.peer_names.remove(&(folded_name(finished.name.as_str()), peer));
+            self.budget.sockets.set_used(peer, SmallSet::default());
             self.peers.remove(&peer);
             for number in self.requests.of_roaming(peer) {
                 self.drop_request(number);
@@ -458,6 +401,7 @@ impl Agent {
             }
             PathOutput::Outcome { ticket, outcome, rtt } => self.report_outcome(ticket, outcome, rtt),
             PathOutput::TicketEnded { ticket, plan } => self.on_ticket_ended(now, ticket, plan),
+            PathOutput::Starved(ticket) => self.on_ticket_starved(now, ticket),
             PathOutput::PortsUsed => self.nat.start(&mut self.env, &self.network, now),
             PathOutput::Unused => self.release(now, peer),
         }
@@ -466,13 +410,15 @@ impl Agent {
     /// Cleans up after a finished ticket: fails any requests still waiting on it and closes its
     /// unused sockets.
     fn on_ticket_ended(&mut self, now: Instant, ticket: TicketId, plan: Plan) {
-        self.tickets.active.remove(&ticket);
+        let was_overloaded = self.tickets.finish(&ticket);
 
         for number in self.requests.of_ticket(ticket) {
             let request = self.requests.get(number);
             if request.is_some_and(|request| matches!(request.purpose, Purpose::Upgrade(_))) {
                 // The path schedules its next upgrade attempt itself.
                 self.requests.take(number);
+            } else if was_overloaded {
+                self.retry_after_overload(now, number);
             } else {
                 self.fail_request(now, number, Refusal::new(Code::NoPath).detail(plan));
             }
@@ -514,9 +460,8 @@ impl Agent {
     /// Unused sockets from earlier tickets are closed first, because a process only has enough file
     /// descriptors for one ticket at a time.
     fn open_sockets(&mut self, first: u16, count: u16, ipv6: bool) {
-        let mut used = self.used_sockets();
-        used.extend((0..count).map(|offset| first.wrapping_add(offset)));
-        if let Some(keep) = self.budget.sockets.close_others(&used) {
+        let reserved = (0..count).map(|offset| first.wrapping_add(offset)).collect();
+        if let Some(keep) = self.budget.sockets.close_unused(reserved) {
             self.env.push(Output::CloseSockets { keep });
         }
         self.update_socket_timer();
@@ -544,15 +489,9 @@ impl Agent {
             return;
         }
 
-        let used = self.used_sockets();
-        if let Some(keep) = self.budget.sockets.close_others(&used) {
+        if let Some(keep) = self.budget.sockets.close_unused(SmallSet::default()) {
             self.env.push(Output::CloseSockets { keep });
         }
-    }
-
-    /// Returns the extra sockets that are in use by any path.
-    fn used_sockets(&self) -> SmallSet<u16> {
-        self.peers.values().flat_map(|peer| peer.path.extra_sockets()).collect()
     }
 
     /// Closes the path to a peer that the application no longer uses and stops trying to restore
@@ -566,7 +505,9 @@ impl Agent {
         }
 
         let was_open = self.peers.get(&peer).is_some_and(|peer| peer.path.is_open());
-        self.feed_path(now, peer, Input::Release);
+        // A full node needs the room immediately, so it also cancels the remaining tickets.
+        let input = if was_open && self.is_full() { Input::Revoked } else { Input::Release };
+        self.feed_path(now, peer, input);
         if was_open && self.server_accepts_new_types() {
             self.env.send(ClientMessage::PathEnded { peer });
         }
@@ -585,15 +526,20 @@ impl Agent {
             return;
         };
 
+        let now_unix_s = membership.clock.unix_s(now);
         let revoked_until = self.revoked.entry(peer).or_default();
+        self.revoked_by_expiry.remove(&(*revoked_until, peer));
+        self.revoked_by_expiry.insert((until_unix_s.max(*revoked_until), peer));
         if until_unix_s > *revoked_until {
             *revoked_until = until_unix_s;
             self.env.event(Event::PeerRemoved(peer));
         }
 
-        if self.revoked.len() > MAX_REVOKED_PEERS
-            && let Some((&first_to_expire, _)) = self.revoked.iter().min_by_key(|(_, until)| **until)
+        while self.revoked.len() > MAX_REVOKED_PEERS
+            && let Some(&(expiry, first_to_expire)) = self.revoked_by_expiry.first()
+            && (expiry < now_unix_s || self.revoked.len() - MAX_REVOKED_PEERS > self.env.max_peers)
         {
+            self.revoked_by_expiry.pop_first();
             self.revoked.remove(&first_to_expire);
         }
 

@@ -4,7 +4,6 @@
 use meetpoint_proto::NodeId;
 use web_time::{Duration, Instant};
 
-use super::peers::MAX_PEERS;
 use super::{Agent, Timer};
 use crate::control::Urgency;
 
@@ -19,7 +18,7 @@ impl Agent {
     pub(super) fn set_stranded(&mut self, now: Instant, peer: NodeId, is_stranded: bool) {
         if !is_stranded {
             self.stranded.remove(&peer);
-        } else if self.stranded.len() < MAX_PEERS
+        } else if self.stranded.len() < self.env.max_peers
             && self.stranded.insert(peer)
             && !self.repairs.contains_key(&peer)
         {
@@ -47,10 +46,12 @@ impl Agent {
     pub(super) fn repeat_requests_for(&mut self, now: Instant, id: NodeId) {
         let Some(peer) = self.peers.get(&id) else { return };
         // A request for a path that is still open is complete as soon as its ticket arrives.
-        let was_renewing_path = peer.path.is_open() && self.tickets.has_active_for(&id);
+        let was_renewing_path = peer.path.is_open() && peer.path.ticket_count() > 0;
 
-        for number in self.requests.detach(|request| request.means(&id, &peer.name)) {
-            self.send_request(now, number);
+        for number in self.requests.find_peer(&id, &peer.name, |_| true) {
+            if self.requests.take_ticket(number).is_some() {
+                self.send_request(now, number);
+            }
         }
         if was_renewing_path {
             self.request_reintroduction(now, id);

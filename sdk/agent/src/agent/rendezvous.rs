@@ -109,9 +109,10 @@ impl Rendezvous {
 
     pub(super) fn peer_classified(&mut self, peer: NodeId, class: Option<NetworkClass>) {
         let Some(class) = class else { return };
-        if self.classes.len() < MAX_CLASSES || self.classes.contains_key(&peer) {
-            self.classes.insert(peer, class.is_public_and_reachable());
+        if self.classes.len() >= MAX_CLASSES && !self.classes.contains_key(&peer) {
+            self.classes.pop_first();
         }
+        self.classes.insert(peer, class.is_public_and_reachable());
     }
 
     fn open(&self) -> Vec<NodeId> {
@@ -370,7 +371,7 @@ impl Agent {
     fn introduced_by_peer(&mut self, now: Instant, introduction: Introduction) {
         let peer = self.verify_peer(now, &introduction.certificate);
         match peer {
-            Ok(peer) if self.take_ticket(&peer.node, introduction.ticket).is_ok() => {
+            Ok(peer) if self.take_ticket(now, &peer.node, introduction.ticket).is_ok() => {
                 self.start_ticket(now, introduction, &peer);
             }
             // The requests stay open.

@@ -7,15 +7,18 @@ use meetpoint_proto::wire::{ClientMessage, Refusal};
 use meetpoint_proto::{Code, NodeId};
 use web_time::{Duration, Instant};
 
-use super::peers::MAX_PEERS;
 use super::{Agent, Timer};
-use crate::api::Output;
+use crate::api::{Limit, Output};
 use crate::backoff::Backoff;
 use crate::path;
 use crate::requests::Purpose;
 
 /// How often the server may defer a request before the application is told.
 const MAX_DEFERRALS: u32 = 3;
+/// How long a request is retried while a node is busy, if no other request makes progress either.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The minimum delay before such a retry.
+const MIN_BUSY_DELAY: Duration = Duration::from_millis(100);
 /// Longest time for which the server may defer a request.
 const MAX_DEFERRAL: Duration = Duration::from_secs(60);
 /// Longest delay before the first attempt to get a lost path back: the application waits.
@@ -26,14 +29,14 @@ const MAX_REPAIR_DELAY: Duration = Duration::from_secs(2);
 impl Agent {
     pub(super) fn connect(&mut self, now: Instant, request: u32, peer: String, wait: bool) {
         self.cancel_connect(request);
-        let mut peers = self.peers.iter();
-        let reached = peers.find(|(id, known)| known.path.is_open() && known.matches_name_or_id(id, &peer));
-        if let Some((&id, _)) = reached {
+        if let Some(id) = self.find_open_path(&peer) {
             self.feed_path(now, id, path::Input::Hold);
             self.feed_path(now, id, path::Input::Reused);
             self.env.push(Output::ConnectEnded { request, result: Ok(id) });
-        } else if self.requests.is_full() {
-            let refusal = Refusal::new(Code::TooManyIntroductions);
+        } else if !self.admit_request() {
+            let hint = "this node has reached its `connection_attempts` limit; wait for other connect calls \
+                        to finish, or raise `max_peers`";
+            let refusal = Refusal { hint: hint.to_owned(), ..Refusal::new(Code::TooManyIntroductions) };
             self.env.push(Output::ConnectEnded { request, result: Err(refusal) });
         } else {
             let number = self.requests.open(now, Purpose::Application(request), peer, wait);
@@ -41,6 +44,15 @@ impl Agent {
             self.control.skip_optional_wait(now);
             self.ensure_relay(now);
         }
+    }
+
+    /// Returns whether there is room for another request, and reports the limit if there is not.
+    fn admit_request(&mut self) -> bool {
+        let is_full = self.requests.is_full(self.env.max_peers);
+        if is_full {
+            self.env.push(Output::LimitReached(Limit::ConnectionAttempts));
+        }
+        !is_full
     }
 
     pub(super) fn cancel_connect(&mut self, request: u32) {
@@ -53,7 +65,7 @@ impl Agent {
     pub(super) fn drop_request(&mut self, number: u32) -> Option<Purpose> {
         let request = self.requests.take(number)?;
         self.timers.set(Timer::Request(number), None);
-        if request.ticket.is_none() {
+        if request.awaits_introduction() {
             self.cancel_request(number);
         }
         Some(request.purpose)
@@ -71,25 +83,49 @@ impl Agent {
     /// Sends a request to the server; while it is away, to peers that may introduce this node instead.
     pub(super) fn send_request(&mut self, now: Instant, number: u32) {
         self.timers.set(Timer::Request(number), None);
-        let Some(request) = self.requests.get(number) else { return };
         if self.control.is_member() {
-            self.env.send(request.message(number));
-            self.control.expect_response(now);
+            self.requests.enqueue(number);
+            self.send_queued_requests(now);
         } else {
             self.ask_introducers(number);
         }
     }
 
+    /// Sends the queued requests for which there is room.
+    pub(super) fn send_queued_requests(&mut self, now: Instant) {
+        if !self.control.is_member() {
+            self.requests.clear_queue();
+        }
+
+        while let Some(message) = self.requests.poll_message(now) {
+            self.env.send(message);
+            self.control.expect_response(now);
+        }
+        self.timers.set(Timer::RequestQueue, self.requests.poll_timeout());
+    }
+
+    /// Retries or fails a request that the server, the peer or this node has rejected.
     pub(super) fn connect_failed(&mut self, now: Instant, number: u32, refusal: Refusal) {
+        let is_busy = refusal.code == Code::TooManyIntroductions;
+        if (is_busy || refusal.code == Code::MaxPeers)
+            && let Some(ticket) = self.requests.take_ticket(number)
+            && let Some(peer) = self.tickets.peer(&ticket)
+        {
+            self.feed_path(now, peer, path::Input::Declined(ticket));
+        }
+
+        let answered_at = self.requests.answered_at;
         let Some(request) = self.requests.get_mut(number) else { return };
+        let progress_at = answered_at.map_or(request.since, |at| at.max(request.since));
+        let may_retry = request.deferrals < MAX_DEFERRALS || (is_busy && now < progress_at + BUSY_TIMEOUT);
+
         // On a slow line an allocation over a stream takes longer than the server waits for candidates.
         let is_early =
             refusal.code == Code::NoCandidates && request.deferrals == 0 && self.relays.has_stream();
-        if let (Some(ms), true) =
-            (refusal.retry_after_ms.or(is_early.then_some(0)), request.deferrals < MAX_DEFERRALS)
-        {
-            request.deferrals += 1;
-            let wait = Duration::from_millis(ms).min(MAX_DEFERRAL);
+        if may_retry && let Some(ms) = refusal.retry_after_ms.or(is_early.then_some(0)) {
+            request.deferrals = request.deferrals.saturating_add(1);
+            let min_wait = if is_busy { MIN_BUSY_DELAY } else { Duration::ZERO };
+            let wait = Duration::from_millis(ms).clamp(min_wait, MAX_DEFERRAL);
             self.timers.set(Timer::Request(number), Some(now + wait));
         } else {
             self.fail_request(now, number, refusal);
@@ -121,7 +157,7 @@ impl Agent {
             self.timers.set(Timer::Request(number), None);
             let Some(request) = self.requests.take(number) else { continue };
             is_held |= request.purpose != Purpose::Roam(id);
-            if request.ticket.is_none() {
+            if request.awaits_introduction() {
                 open.push(number);
             }
             if let Purpose::Application(request) = request.purpose {
@@ -142,8 +178,8 @@ impl Agent {
 
     /// Sets the timer for the next attempt to restore a lost path.
     pub(super) fn schedule_repair(&mut self, now: Instant, peer: NodeId) {
-        if self.repairs.len() >= MAX_PEERS && !self.repairs.contains_key(&peer) {
-            return;
+        if self.repairs.len() >= self.env.max_peers && !self.repairs.contains_key(&peer) {
+            return self.env.push(Output::LimitReached(Limit::Peers));
         }
         let is_first = !self.repairs.contains_key(&peer);
         let backoff = self.repairs.entry(peer).or_insert_with(|| Backoff::new(self.env.config.backoff));
@@ -157,7 +193,7 @@ impl Agent {
         if !self.repairs.contains_key(&peer) {
             return;
         }
-        if self.requests.is_full() {
+        if !self.admit_request() {
             return self.schedule_repair(now, peer);
         }
         let number = self.requests.open(now, Purpose::Repair(peer), peer.to_string(), true);
@@ -167,7 +203,7 @@ impl Agent {
 
     /// Asks for an introduction to a peer that is only relayed.
     pub(super) fn upgrade(&mut self, now: Instant, peer: NodeId) {
-        if !self.control.is_member() || self.requests.is_full() {
+        if !self.control.is_member() || !self.admit_request() {
             self.feed_path(now, peer, path::Input::IntroductionFailed);
         } else if self.requests.of_agent(peer).is_empty() {
             let number = self.requests.open(now, Purpose::Upgrade(peer), peer.to_string(), false);
@@ -183,7 +219,7 @@ impl Agent {
             self.feed_path(now, peer, path::Input::IntroductionFailed);
         }
 
-        if self.requests.is_full() || !self.requests.of_agent(peer).is_empty() {
+        if !self.admit_request() || !self.requests.of_agent(peer).is_empty() {
             return;
         }
         let number = self.requests.open(now, Purpose::Roam(peer), peer.to_string(), true);

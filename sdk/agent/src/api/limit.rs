@@ -9,6 +9,10 @@ pub const DEFAULT_MAX_PEERS: usize = 16_384;
 pub enum Limit {
     /// The peers to which the node has a path, or is looking for one.
     Peers,
+    /// The connection attempts that are waiting or in progress.
+    ConnectionAttempts,
+    /// The CPU time that the node needs to handle its timers on schedule.
+    Cpu,
     /// The peers that the node can reach through one relay.
     RelayedPeers,
     /// The received data that the application has not read yet.
@@ -21,6 +25,8 @@ impl Limit {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Peers => "max_peers",
+            Self::ConnectionAttempts => "connection_attempts",
+            Self::Cpu => "cpu",
             Self::RelayedPeers => "relayed_peers",
             Self::ReceiveBudget => "receive_budget",
         }
@@ -31,6 +37,10 @@ impl Limit {
     pub const fn advice(self) -> &'static str {
         match self {
             Self::Peers => "new peers are rejected; raise `max_peers`",
+            Self::ConnectionAttempts => {
+                "attempts are delayed or rejected; connect to fewer peers concurrently"
+            }
+            Self::Cpu => "connection attempts time out; give the process more CPU time",
             Self::RelayedPeers => "the relay cannot carry more peers of this node",
             Self::ReceiveBudget => "peers must wait; read or close unused streams, or raise `receive_budget`",
         }

@@ -20,8 +20,12 @@ use crate::network::Network;
 use crate::small::{SmallMap, SmallSet};
 use crate::stun::TransactionId;
 
-/// Checks remembered. An answer is worthless after 8,192 newer checks.
+/// The number of unanswered checks to remember, in addition to [`ENTRIES_PER_PEER`].
 const MAX_SENT_CHECKS: usize = 8_192;
+/// How much each peer raises the limits on unanswered checks and paced addresses.
+const ENTRIES_PER_PEER: usize = 16;
+/// How long an unanswered check is remembered. Consent expires after this time (RFC 7675).
+const CHECK_LIFETIME: Duration = Duration::from_secs(30);
 
 /// The environment that the node's paths share.
 pub(crate) struct Context<'a> {
@@ -61,6 +65,16 @@ pub(crate) struct Budget {
     pub(super) last_data_channel: u32,
 }
 
+impl Budget {
+    /// Scales the tables to the current number of peers.
+    pub(crate) fn scale(&mut self, peers: usize) {
+        let entries = peers * ENTRIES_PER_PEER;
+        self.direct.extra_capacity = entries;
+        self.relayed.extra_capacity = entries;
+        self.sent.extra_capacity = entries;
+    }
+}
+
 /// A check that may still be answered.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SentCheck {
@@ -77,16 +91,22 @@ pub(crate) struct SentCheck {
 pub(crate) struct SentChecks {
     checks: BTreeMap<TransactionId, SentCheck>,
     order: VecDeque<TransactionId>,
+    extra_capacity: usize,
 }
 
 impl SentChecks {
     pub(super) fn insert(&mut self, id: TransactionId, check: SentCheck) {
         self.checks.insert(id, check);
         self.order.push_back(id);
-        if self.order.len() > MAX_SENT_CHECKS
-            && let Some(oldest) = self.order.pop_front()
-        {
-            self.checks.remove(&oldest);
+
+        while let Some(oldest) = self.order.front() {
+            let is_pending = self.checks.get(oldest).is_some_and(|sent| check.at < sent.at + CHECK_LIFETIME);
+            if is_pending && self.order.len() <= MAX_SENT_CHECKS + self.extra_capacity {
+                break;
+            }
+
+            self.checks.remove(oldest);
+            self.order.pop_front();
         }
     }
 

@@ -32,6 +32,8 @@ struct Target {
 pub(super) struct Pacer {
     targets: BTreeMap<SocketAddr, Target>,
     by_age: BTreeSet<(Instant, SocketAddr)>,
+    /// The number of addresses to remember in addition to [`MAX_TARGETS`].
+    pub(super) extra_capacity: usize,
 }
 
 impl Pacer {
@@ -54,9 +56,10 @@ impl Pacer {
             self.by_age.remove(&(target.last_check, to));
             target.last_check = now;
         } else {
-            if self.targets.len() >= MAX_TARGETS
-                && let Some((_, oldest)) = self.by_age.pop_first()
+            while let Some(&(last_check, oldest)) = self.by_age.first()
+                && (last_check + RATE_WINDOW < now || self.targets.len() >= MAX_TARGETS + self.extra_capacity)
             {
+                self.by_age.pop_first();
                 self.targets.remove(&oldest);
             }
             let mut checks = FixedWindow::new(MAX_CHECKS_PER_WINDOW, RATE_WINDOW);
@@ -103,5 +106,8 @@ mod tests {
             assert!(pacer.take(start + Duration::from_micros(n as u64), addr(n)).is_ok());
         }
         assert_eq!((pacer.targets.len(), pacer.by_age.len()), (MAX_TARGETS, MAX_TARGETS));
+
+        assert!(pacer.take(start + 2 * RATE_WINDOW, addr(0)).is_ok());
+        assert_eq!(pacer.targets.len(), 1, "expired entries are freed");
     }
 }

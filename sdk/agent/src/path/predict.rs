@@ -142,6 +142,7 @@ impl PathAgent {
                 // With these plans, the peer's packets leave its NAT open, so a late start works.
                 if matches!(plan, Plan::Guess { .. } | Plan::Spread { .. }) {
                     punch.queued_guesses = Some((now + GUESS_QUEUE_INTERVAL, guesses));
+                    punch.has_waited = true;
                 }
                 return;
             }

@@ -61,6 +61,9 @@ const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long checks continue after a relayed pair works, if no direct path is possible. The peer's
 /// own relayed address may arrive a little later.
 const RELAYED_SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long before its expiry a ticket reports that its turn to guess ports came too late. The
+/// report must reach the peer while the ticket is still active.
+const STARVATION_NOTICE: Duration = Duration::from_millis(1_500);
 
 /// The state of one candidate pair that is being checked.
 #[derive(Debug, Default)]
@@ -114,6 +117,9 @@ pub(super) struct Punch {
     guesses: Option<Guesses>,
     /// The guesses that have not started yet, and when to next try to start them.
     pub(super) queued_guesses: Option<(Instant, Guesses)>,
+    /// Whether the guesses had to wait for those of another peer's ticket.
+    pub(super) has_waited: bool,
+    is_starvation_reported: bool,
     /// Whether the known NAT behaviors rule out a direct path.
     pub(super) is_relay_only: bool,
     /// The targets that still need an *opener*: a low-TTL check that creates a mapping on this
@@ -150,6 +156,8 @@ impl Punch {
             has_sequential_ports: false,
             guesses: None,
             queued_guesses: None,
+            has_waited: false,
+            is_starvation_reported: false,
             is_relay_only: false,
             openers: VecDeque::new(),
             opens_at: start,
@@ -239,6 +247,14 @@ impl Punch {
     /// Returns whether any port guesses remain to be sent.
     pub(super) fn is_guessing(&self) -> bool {
         self.guesses.as_ref().and_then(Guesses::deadline).is_some()
+    }
+
+    /// Returns `true` once if the ticket is about to expire before its delayed guesses are sent.
+    pub(super) fn take_starvation(&mut self, now: Instant) -> bool {
+        let is_behind = self.has_waited && (self.queued_guesses.is_some() || self.is_guessing());
+        is_behind
+            && self.expires_at <= now + STARVATION_NOTICE
+            && !std::mem::replace(&mut self.is_starvation_reported, true)
     }
 
     /// Records how many of the extra sockets for port guessing could be opened.

@@ -27,6 +27,10 @@ pub(crate) struct Sockets {
     /// The time from which another ticket may take over, although the current one is unfinished.
     pub(super) turn_ends_at: Option<Instant>,
     open: SmallSet<u16>,
+    /// The sockets that each path uses. Paths that use none have no entry.
+    used: BTreeMap<NodeId, SmallSet<u16>>,
+    /// Whether `open` or `used` has changed since the unused sockets were last closed.
+    has_changed: bool,
     /// Until then the peer may show which socket it selects.
     stay_open: Option<Instant>,
     next: u16,
@@ -64,7 +68,11 @@ impl Sockets {
     fn note(&mut self, peer: NodeId, is_met: bool) {
         if is_met {
             self.failed.remove(&peer);
-        } else if self.failed.len() < MAX_FAILED_PEERS || self.failed.contains_key(&peer) {
+        } else {
+            if self.failed.len() >= MAX_FAILED_PEERS && !self.failed.contains_key(&peer) {
+                self.failed.pop_first();
+            }
+
             let failed = self.failed.entry(peer).or_default();
             *failed = failed.saturating_add(1);
         }
@@ -93,11 +101,26 @@ impl Sockets {
     /// True if sockets may be open that nothing needs.
     pub(crate) fn may_close(&self, now: Instant) -> bool {
         let is_needed = self.guessing.is_some() || self.stay_open.is_some_and(|until| now < until);
-        !is_needed && !self.open.is_empty()
+        !is_needed && self.has_changed
     }
 
-    /// Closes all sockets but the used ones. Returns the sockets that stay open, if that has changed.
-    pub(crate) fn close_others(&mut self, used: &SmallSet<u16>) -> Option<Vec<u16>> {
+    /// Records the sockets that the path to `peer` uses.
+    pub(crate) fn set_used(&mut self, peer: NodeId, sockets: SmallSet<u16>) {
+        if sockets.is_empty() {
+            self.has_changed |= self.used.remove(&peer).is_some();
+        } else if self.used.get(&peer) != Some(&sockets) {
+            self.used.insert(peer, sockets);
+            self.has_changed = true;
+        }
+    }
+
+    /// Closes the sockets that no path uses, except for `reserved`. Returns the sockets that stay
+    /// open, if any were closed.
+    pub(crate) fn close_unused(&mut self, reserved: SmallSet<u16>) -> Option<Vec<u16>> {
+        self.has_changed = !reserved.is_empty();
+        let mut used = reserved;
+        used.extend(self.used.values().flat_map(SmallSet::iter).copied());
+
         self.stay_open = None;
         if self.open.iter().all(|number| used.contains(number)) {
             return None;

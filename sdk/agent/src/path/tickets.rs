@@ -149,6 +149,9 @@ impl PathAgent {
         }
 
         self.schedule_guesses(now, cx, ticket);
+        if !self.is_open() && self.tickets.get_mut(&ticket).is_some_and(|punch| punch.take_starvation(now)) {
+            self.push(Output::Starved(ticket));
+        }
 
         while let Some(pair) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_opener(now)) {
             self.send_opener(now, cx, ticket, pair);

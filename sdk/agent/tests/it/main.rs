@@ -7,6 +7,7 @@ mod cluster;
 mod control;
 mod early_join;
 mod guess;
+mod hub;
 mod leases;
 mod mapped;
 mod meet;

@@ -454,14 +454,14 @@ fn a_deferred_request_is_asked_again_a_few_times() {
     rig.input(Input::Connect { request: 5, peer: "node-2".to_owned(), wait: true });
     for round in 0..=3 {
         let request = connect_number(&mut rig);
-        let refusal = Refusal::new(Code::TooManyIntroductions).retry_after_ms(1_000);
+        let refusal = Refusal::new(Code::RateLimited).retry_after_ms(1_000);
         rig.tell(ServerMessage::ConnectFailed { request, refusal });
         if round < 3 {
             assert_eq!(ended(&rig.take()), [], "round {round}");
         }
         rig.advance(1_000 * MS);
     }
-    assert_eq!(ended(&rig.take()), [(5, Err(Code::TooManyIntroductions))]);
+    assert_eq!(ended(&rig.take()), [(5, Err(Code::RateLimited))]);
 }
 
 #[test]

@@ -1,0 +1,162 @@
+//! Limits the node's peers and tickets (hole punching attempts), and handles overload.
+//!
+//! An attempt that fails for lack of capacity says nothing about the network. It is retried where
+//! that can help, and otherwise fails with an error that identifies the limit.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
+use meetpoint_proto::{Code, NodeId, TicketId};
+use web_time::{Duration, Instant};
+
+use super::Agent;
+use crate::api::{Input, Limit, Output};
+
+/// The maximum number of active tickets for one peer. The total may be `max_peers` higher.
+const MAX_TICKETS: usize = 256;
+/// The number of finished tickets to remember for replay detection.
+const MAX_USED_TICKETS: usize = 4_096;
+/// The delay before retrying a request for which this node was too busy.
+const BUSY_RETRY_DELAY_MS: u64 = 1_000;
+/// A timer that is this late shows that the node is short of CPU time.
+const MAX_TIMER_LAG: Duration = Duration::from_millis(500);
+
+const OVERLOAD_HINT: &str = "the connection attempt timed out because this node is short of CPU time; give \
+                             the process more CPU time, or connect to fewer peers concurrently";
+
+/// The active tickets, and the IDs of recently finished ones.
+#[derive(Debug, Default)]
+pub(super) struct Tickets {
+    /// The peer and the start time of each ticket.
+    active: BTreeMap<TicketId, (NodeId, Instant)>,
+    used: BTreeSet<TicketId>,
+    /// The entries of `used`, oldest first.
+    used_order: VecDeque<TicketId>,
+    /// When a timer last exceeded [`MAX_TIMER_LAG`].
+    overloaded_at: Option<Instant>,
+}
+
+impl Tickets {
+    /// Returns whether any ticket is active.
+    pub(super) fn has_active(&self) -> bool {
+        !self.active.is_empty()
+    }
+
+    /// Returns the peer of an active ticket.
+    pub(super) fn peer(&self, ticket: &TicketId) -> Option<NodeId> {
+        self.active.get(ticket).map(|(peer, _)| *peer)
+    }
+
+    /// Returns whether this ticket has been accepted before.
+    pub(super) fn is_used(&self, ticket: &TicketId) -> bool {
+        self.active.contains_key(ticket) || self.used.contains(ticket)
+    }
+
+    /// Marks a ticket as finished, and returns whether the node was overloaded while it was active.
+    pub(super) fn finish(&mut self, ticket: &TicketId) -> bool {
+        let Some((_, started_at)) = self.active.remove(ticket) else { return false };
+
+        if self.used_order.len() >= MAX_USED_TICKETS
+            && let Some(oldest) = self.used_order.pop_front()
+        {
+            self.used.remove(&oldest);
+        }
+        self.used.insert(*ticket);
+        self.used_order.push_back(*ticket);
+
+        self.overloaded_at.is_some_and(|at| at > started_at)
+    }
+}
+
+impl Agent {
+    /// Returns whether this input introduces a peer that would exceed `max_peers`. If so, first use
+    /// [`Input::Release`] on a path that has no connections.
+    #[must_use]
+    pub fn lacks_room_for(&self, input: &Input<'_>) -> bool {
+        let Input::ControlMessage(ServerMessage::Introduction(introduction)) = input else { return false };
+        self.is_full() && !self.peers.contains_key(&introduction.certificate.node_id)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.peers.len() >= self.env.max_peers
+    }
+
+    /// Activates a ticket, unless it is a replay or would exceed the peer or ticket limit.
+    pub(super) fn take_ticket(
+        &mut self,
+        now: Instant,
+        peer: &NodeId,
+        ticket: TicketId,
+    ) -> Result<(), Refusal> {
+        if self.tickets.is_used(&ticket) {
+            return Err(Refusal::new(Code::NoPath)
+                .detail("the ticket for this connection attempt has already been used"));
+        }
+
+        let max_peers = self.env.max_peers;
+        let known = self.peers.get(peer);
+        if known.is_none() && self.is_full() {
+            self.env.push(Output::LimitReached(Limit::Peers));
+            let hint = format!(
+                "this node has reached its limit of {max_peers} peers; close unused connections, or raise \
+                 `max_peers`"
+            );
+            return Err(Refusal { hint, ..Refusal::new(Code::MaxPeers) });
+        }
+
+        if self.tickets.active.len() >= MAX_TICKETS.saturating_add(max_peers)
+            || known.is_some_and(|peer| peer.path.ticket_count() >= MAX_TICKETS)
+        {
+            return Err(self.report_busy());
+        }
+
+        self.tickets.active.insert(ticket, (*peer, now));
+        Ok(())
+    }
+
+    /// Notifies the server, and through it the requester, that there is no capacity for a ticket.
+    pub(super) fn decline(&mut self, ticket: TicketId, code: Code) {
+        if self.server_accepts_new_types() {
+            self.env.send(ClientMessage::Decline { ticket, code });
+        }
+    }
+
+    /// Makes the requester try again, because a ticket has waited too long to guess ports.
+    pub(super) fn on_ticket_starved(&mut self, now: Instant, ticket: TicketId) {
+        let refusal = self.report_busy();
+        self.decline(ticket, refusal.code);
+
+        for number in self.requests.of_ticket(ticket) {
+            self.connect_failed(now, number, refusal.clone());
+        }
+    }
+
+    fn report_busy(&mut self) -> Refusal {
+        self.env.push(Output::LimitReached(Limit::ConnectionAttempts));
+        Refusal::new(Code::TooManyIntroductions).retry_after_ms(BUSY_RETRY_DELAY_MS)
+    }
+
+    /// Records whether timers are overdue. Pages are exempt, because browsers throttle the timers
+    /// of background tabs.
+    pub(super) fn detect_overload(&mut self, now: Instant) {
+        if !self.env.is_page
+            && self.timers.next().is_some_and(|due| now.saturating_duration_since(due) >= MAX_TIMER_LAG)
+        {
+            self.tickets.overloaded_at = Some(now);
+        }
+    }
+
+    /// Repeats a request once if its ticket expired while the node was overloaded.
+    pub(super) fn retry_after_overload(&mut self, now: Instant, number: u32) {
+        let Some(request) = self.requests.get_mut(number) else { return };
+        self.env.push(Output::LimitReached(Limit::Cpu));
+
+        if std::mem::replace(&mut request.was_overloaded, true) {
+            let refusal = Refusal { hint: OVERLOAD_HINT.to_owned(), ..Refusal::new(Code::NoPath) };
+            self.fail_request(now, number, refusal);
+        } else {
+            self.requests.take_ticket(number);
+            self.send_request(now, number);
+        }
+    }
+}
