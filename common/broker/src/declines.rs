@@ -8,8 +8,9 @@ use meetpoint_proto::{Code, TicketId};
 use crate::Broker;
 use crate::api::ConnId;
 
-/// How long a requester waits before it tries a busy peer again.
-const RETRY_DELAY_MS: u64 = 1_000;
+/// How long a requester waits before it tries a busy peer again. This outlasts a ticket that the
+/// peer has declined shortly before its expiry.
+const RETRY_DELAY_MS: u64 = 2_000;
 
 impl Broker {
     /// Removes a ticket that one of its two nodes has declined.

@@ -16,8 +16,9 @@ use crate::api::{Input, Limit, Output};
 const MAX_TICKETS: usize = 256;
 /// The number of finished tickets to remember for replay detection.
 const MAX_USED_TICKETS: usize = 4_096;
-/// The delay before retrying a request for which this node was too busy.
-const BUSY_RETRY_DELAY_MS: u64 = 1_000;
+/// The delay before retrying a request for which this node was too busy. It outlasts a starved
+/// ticket, which would otherwise keep the peer from guessing ports for the new one.
+const BUSY_RETRY_DELAY_MS: u64 = 2_000;
 /// A timer that is this late shows that the node is short of CPU time.
 const MAX_TIMER_LAG: Duration = Duration::from_millis(500);
 

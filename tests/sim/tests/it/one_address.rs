@@ -155,7 +155,7 @@ fn node_that_dials_before_it_knows_its_nat_recovers_from_early_packets() {
 #[test]
 fn concurrent_attempts_take_turns_to_guess_ports() {
     let phone = Nat::Random.kind();
-    for (hub_kind, peer_kind, count) in [(HOME, phone, 20), (phone, HOME, 6)] {
+    for (hub_kind, peer_kind, count) in [(HOME, phone, 20), (HOME, phone, 30), (phone, HOME, 6)] {
         let mut world = world();
         let hub = add(&mut world, hub_kind);
         let peers: Vec<usize> = (0..count).map(|_| add(&mut world, peer_kind)).collect();
