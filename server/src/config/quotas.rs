@@ -36,7 +36,7 @@ pub struct QuotaArgs {
     pub relay_allocations_per_source: NonZeroU32,
     /// Maximum number of TURN permissions per allocation.
     ///
-    /// The same limit applies to the number of channels.
+    /// The same limit applies to the number of channels. A Meetpoint node may have 512 times as many.
     #[arg(long, env = "MEETPOINT_RELAY_PEERS", value_name = "N", default_value = "128", value_parser = super::small_count)]
     pub relay_peers: NonZeroU16,
     /// Bandwidth limit per allocation, in bytes per second.
@@ -78,8 +78,8 @@ impl QuotaArgs {
                 introductions: defaults.relay.introductions,
                 permissions: self.relay_peers.get(),
                 channels: self.relay_peers.get(),
-                permissions_total: self.relay_allocations.get().saturating_mul(8),
-                channels_total: self.relay_allocations.get().saturating_mul(8),
+                permissions_total: self.relay_allocations.get().saturating_mul(32),
+                channels_total: self.relay_allocations.get().saturating_mul(32),
                 rate: byte_rate(self.relay_rate),
                 rate_per_user: byte_rate(self.relay_rate_per_user),
                 rate_per_source: byte_rate(self.relay_rate_per_source),

@@ -80,13 +80,15 @@ const CAUSES: [Cause; 14] = [
     Cause::quota(
         Quota::Permissions,
         "--relay-peers",
-        "permission rejected (508): per-allocation permission limit reached",
+        "permission rejected (508): per-allocation permission limit reached, or the total \
+         limit, which grows with --relay-allocations",
         |all| all.relay.refused.permissions,
     ),
     Cause::quota(
         Quota::Channels,
         "--relay-peers",
-        "channel binding rejected (508): per-allocation channel limit reached",
+        "channel binding rejected (508): per-allocation channel limit reached, or the total \
+         limit, which grows with --relay-allocations",
         |all| all.relay.refused.channels,
     ),
     Cause::quota(

@@ -4,7 +4,7 @@
 //! * `allocate` handles Allocate requests, and `request` handles Refresh, CreatePermission and
 //!   ChannelBind.
 //! * `table` holds a shard's allocations and their timers. `allocation` represents a single
-//!   allocation with its permissions and channels.
+//!   allocation with its permissions and channels, which it stores in `expiring_map`s.
 //! * `opening` asks the I/O layer to open sockets for new allocations and reserves ports.
 //! * `eviction` deletes idle node allocations when the relay is full.
 //! * `quota` counts allocations, permissions and channels across all shards, and `rate` does the
@@ -15,7 +15,7 @@
 //!   `trunk` then carries the packets of nodes between relays.
 //! * `peers` decides which addresses are allowed as peers.
 //! * `introductions` tracks which nodes may exchange packets between their relayed addresses.
-//! * `data` relays packets. It searches one hash table and two short lists, without locking or
+//! * `data` relays packets. It searches one hash table and two of those maps, without locking or
 //!   allocating.
 //! * `offload` lets the I/O layer relay busy channels directly.
 //! * `usage` totals the relayed bytes per user, and `guests` isolates other services that share the
@@ -47,6 +47,7 @@ mod cidr;
 mod config;
 mod data;
 mod eviction;
+mod expiring_map;
 mod guests;
 mod hash;
 mod icmp;

@@ -142,7 +142,8 @@ impl StunServer {
             claim.as_ref().is_ok_and(|claim| !claim.has_stream_nonce || request.origin().is_stream);
         let budget_key =
             if is_proven { BudgetKey::Proven(request.source) } else { request.payer_without_nonce() };
-        if !self.take_source(request, budget_key) {
+        let is_charged = is_proven && self.relay.as_mut().is_some_and(|relay| relay.take_request(request));
+        if !is_charged && !self.take_source(request, budget_key) {
             return None;
         }
         let may_be_expired = !matches!(message.method(), BINDING | ALLOCATE);

@@ -1,6 +1,6 @@
 //! A single TURN allocation with its permissions and channels.
 //!
-//! Expired entries stay in the lists until the allocation's timer prunes them. This is harmless,
+//! Expired entries stay in the maps until the allocation's timer prunes them. This is harmless,
 //! because every lookup checks the expiry time.
 
 use std::net::{IpAddr, SocketAddr};
@@ -9,11 +9,13 @@ use std::time::Instant;
 use meetpoint_proto::explain::RelayLimit;
 
 use crate::auth::Credential;
+use crate::budget::Rate;
 use crate::config::Transport;
 use crate::counters::Traffic;
 use crate::five_tuple::FiveTuple;
 use crate::holder::Holder;
 use crate::message::TransactionId;
+use crate::relay::expiring_map::ExpiringMap;
 use crate::relay::icmp;
 use crate::relay::mobility::MobilitySecret;
 use crate::relay::offload::PACKETS_PER_SAMPLE;
@@ -23,19 +25,9 @@ use crate::relay::rate::Meters;
 use crate::relay::{CHANNEL_LIFETIME, Family, PERMISSION_LIFETIME, RelayId, RelayLimits};
 use crate::response::TurnError;
 
-/// A permission is for an IP address, whatever the port (RFC 8656, section 9).
-#[derive(Debug, Clone, Copy)]
-struct Permission {
-    peer: IpAddr,
-    expires: Instant,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Channel {
-    number: u16,
-    peer: SocketAddr,
-    expires: Instant,
-}
+/// The requests for permissions and channels that a node may send on top of its source's budget.
+/// It needs several for each peer, and all peers return together after a restart.
+const NODE_REQUEST_RATE: Rate = Rate::new(4_000, 16_000);
 
 /// An allocation (RFC 8656, section 3.2).
 pub(crate) struct Allocation {
@@ -69,12 +61,13 @@ pub(crate) struct Allocation {
     pub(crate) busy_until_ns: u64,
     /// The earliest time for the next [notice](crate::relay::rate_notice) about a rate limit.
     pub(crate) next_notice_ns: u64,
-    /// Sorted by peer.
-    permissions: Vec<Permission>,
-    /// Sorted by number.
-    channels: Vec<Channel>,
-    /// The numbers of the channels, sorted by peer.
-    by_peer: Vec<(SocketAddr, u16)>,
+    /// A permission covers all ports of an IP address (RFC 8656, section 9).
+    permissions: ExpiringMap<IpAddr, ()>,
+    channels: ExpiringMap<u16, SocketAddr>,
+    /// The inverse of `channels`.
+    by_peer: ExpiringMap<SocketAddr, u16>,
+    /// When the bucket for [`NODE_REQUEST_RATE`] is empty.
+    requests_empty_ns: u64,
     /// When the bucket of the allocation's own rate is empty.
     empty_ns: u64,
     /// When the bucket for ICMP messages is empty.
@@ -119,10 +112,11 @@ impl Allocation {
             reported_bytes: [0; 2],
             busy_until_ns: 0,
             next_notice_ns: 0,
-            permissions: Vec::new(),
-            channels: Vec::new(),
-            by_peer: Vec::new(),
+            permissions: ExpiringMap::new(),
+            channels: ExpiringMap::new(),
+            by_peer: ExpiringMap::new(),
             empty_ns: 0,
+            requests_empty_ns: 0,
             icmp_empty_ns: 0,
             share,
         }
@@ -130,7 +124,7 @@ impl Allocation {
 
     /// True for a node's allocation that has no permission.
     pub(crate) fn is_evictable(&self) -> bool {
-        self.holder != Holder::Other && self.opening.is_none() && self.permissions.is_empty()
+        self.holder != Holder::Other && self.opening.is_none() && self.permissions.len() == 0
     }
 
     /// Charges the allocation to another source's quotas, unless those are used up.
@@ -150,16 +144,11 @@ impl Allocation {
     }
 
     fn install(&mut self, now: Instant, peers: &[IpAddr], limits: &RelayLimits) -> Result<(), Quota> {
-        let find = |all: &[Permission], peer: &IpAddr| all.binary_search_by(|p| p.peer.cmp(peer));
-        let added = peers.iter().filter(|peer| find(&self.permissions, peer).is_err()).count();
-        self.share.take_permissions(added, limits)?;
-        self.permissions.reserve_exact(added);
-        let expires = now + PERMISSION_LIFETIME;
+        let added = peers.iter().filter(|peer| self.permissions.get(now, **peer).is_none()).count();
+        self.share.take_permissions(added, self.holder, limits)?;
+
         for peer in peers {
-            match find(&self.permissions, peer) {
-                Ok(at) => self.permissions[at].expires = expires,
-                Err(at) => self.permissions.insert(at, Permission { peer: *peer, expires }),
-            }
+            self.permissions.insert(*peer, (), now + PERMISSION_LIFETIME);
         }
         Ok(())
     }
@@ -167,12 +156,14 @@ impl Allocation {
     /// A permission does not outlive its allocation.
     #[inline]
     pub(crate) fn permits(&self, now: Instant, peer: IpAddr) -> bool {
-        let found = self.permissions.binary_search_by(|p| p.peer.cmp(&peer));
-        now < self.expires && found.is_ok_and(|at| now < self.permissions[at].expires)
+        now < self.expires && self.permissions.get(now, peer).is_some()
     }
 
     /// Binds or renews a channel together with the permission for its peer: both or neither. A number has one peer, and a
     /// peer one number (RFC 8656, section 12.2).
+    ///
+    /// A node may replace its own bindings. Otherwise, short-lived peers would use up its numbers.
+    /// This is safe because nodes authenticate every packet, and so discard a misdirected one.
     pub(crate) fn bind(
         &mut self,
         now: Instant,
@@ -181,43 +172,42 @@ impl Allocation {
         limits: &RelayLimits,
     ) -> Result<(), Denial> {
         self.prune(now);
-        let expires = now + CHANNEL_LIFETIME;
-        let by_number = self.channels.binary_search_by(|c| c.number.cmp(&number));
-        let by_peer = self.by_peer.binary_search_by(|(p, _)| p.cmp(&peer));
-        match (by_number, by_peer) {
-            (Ok(at), Ok(_)) if self.channels[at].peer == peer => {
-                self.install(now, &[peer.ip()], limits)?;
-                self.channels[at].expires = expires;
-            }
-            (Err(at), Err(peer_at)) => {
-                self.share.take_channel(limits)?;
-                if let Err(quota) = self.install(now, &[peer.ip()], limits) {
-                    self.share.keep(self.permissions.len(), self.channels.len());
-                    return Err(quota.into());
-                }
-                // Most clients have one channel or a few. Growth by doubling would begin with room for four.
-                self.channels.reserve_exact(1);
-                self.by_peer.reserve_exact(1);
-                self.channels.insert(at, Channel { number, peer, expires });
-                self.by_peer.insert(peer_at, (peer, number));
-            }
-            _ => return Err(TurnError::BadRequest.into()),
+        let old_peer = self.peer_of(now, number);
+        let old_number = self.channel_of(now, peer);
+        if old_peer.is_none() && old_number.is_none() {
+            self.share.take_channel(self.holder, limits)?;
+        } else if old_peer != Some(peer) && self.holder == Holder::Other {
+            return Err(TurnError::BadRequest.into());
         }
-        Ok(())
+
+        let installed = self.install(now, &[peer.ip()], limits);
+        if installed.is_ok() {
+            self.channels.remove(old_number.unwrap_or(number));
+            self.by_peer.remove(old_peer.unwrap_or(peer));
+            self.channels.insert(number, peer, now + CHANNEL_LIFETIME);
+            self.by_peer.insert(peer, number, now + CHANNEL_LIFETIME);
+        }
+
+        self.share.keep(self.permissions.len(), self.channels.len());
+        Ok(installed?)
     }
 
     #[inline]
     pub(crate) fn peer_of(&self, now: Instant, number: u16) -> Option<SocketAddr> {
-        let at = self.channels.binary_search_by(|c| c.number.cmp(&number)).ok()?;
-        let channel = &self.channels[at];
-        (now < channel.expires).then_some(channel.peer)
+        self.channels.get(now, number)
     }
 
     #[inline]
     pub(crate) fn channel_of(&self, now: Instant, peer: SocketAddr) -> Option<u16> {
-        let at = self.by_peer.binary_search_by(|(p, _)| p.cmp(&peer)).ok()?;
-        let number = self.by_peer[at].1;
-        self.peer_of(now, number).map(|_| number)
+        self.by_peer.get(now, peer)
+    }
+
+    /// Charges one request to [`NODE_REQUEST_RATE`]. Returns `false` if that rate is exceeded, or
+    /// if the client is not a node.
+    pub(crate) fn take_request(&mut self, now_ns: u64) -> bool {
+        let next = NODE_REQUEST_RATE.next(self.requests_empty_ns, now_ns);
+        self.requests_empty_ns = next.unwrap_or(self.requests_empty_ns);
+        next.is_some() && self.holder != Holder::Other
     }
 
     /// Charges `bytes` to all rates, unless one of them is used up.
@@ -261,19 +251,15 @@ impl Allocation {
 
     /// Removes expired permissions and channels.
     pub(crate) fn prune(&mut self, now: Instant) {
-        self.permissions.retain(|permission| now < permission.expires);
-        if self.channels.iter().any(|channel| channel.expires <= now) {
-            self.channels.retain(|channel| now < channel.expires);
-            let channels = &self.channels;
-            self.by_peer.retain(|(_, number)| channels.binary_search_by(|c| c.number.cmp(number)).is_ok());
-        }
+        self.permissions.prune(now);
+        self.channels.prune(now);
+        self.by_peer.prune(now);
         self.share.keep(self.permissions.len(), self.channels.len());
     }
 
     /// When the allocation, or a permission or channel of it, expires next.
     pub(crate) fn next_due(&self) -> Instant {
-        let permissions = self.permissions.iter().map(|permission| permission.expires);
-        let channels = self.channels.iter().map(|channel| channel.expires);
-        permissions.chain(channels).fold(self.expires, Instant::min)
+        let expiries = [self.permissions.next_expiry(), self.channels.next_expiry()];
+        expiries.into_iter().flatten().fold(self.expires, Instant::min)
     }
 }

@@ -102,13 +102,13 @@ pub struct RelayLimits {
     pub allocations: u32,
     /// Introduced pairs of nodes, some 200 bytes each. Beyond them the oldest are dropped, and such nodes are introduced again when they ask.
     pub introductions: usize,
-    /// Permissions of one allocation.
+    /// Permissions of one allocation. A node may have 512 times as many, up to 65,535.
     pub permissions: u16,
-    /// All permissions. Most clients have one or two, so the default is eight for each possible allocation: 3 MB.
+    /// All permissions. The default is 32 for each possible allocation.
     pub permissions_total: u32,
-    /// Channels of one allocation.
+    /// Channels of one allocation. A node may have 512 times as many, up to 65,535.
     pub channels: u16,
-    /// All channels, as for permissions: 6 MB.
+    /// All channels, as for permissions.
     pub channels_total: u32,
     /// Bytes per second that one allocation relays, both ways together: 100 Mbit/s, more than a call needs and than most
     /// uplinks have.
@@ -135,9 +135,9 @@ impl Default for RelayLimits {
             allocations: 8192,
             introductions: 65_536,
             permissions: 128,
-            permissions_total: 65_536,
+            permissions_total: 262_144,
             channels: 128,
-            channels_total: 65_536,
+            channels_total: 262_144,
             rate: ByteRate::new(12_500_000, 2_500_000),
             rate_per_user: ByteRate::new(25_000_000, 5_000_000),
             rate_per_source: ByteRate::new(62_500_000, 12_500_000),

@@ -118,11 +118,13 @@ pub(super) struct Offloads {
     entries: Slab<Entry>,
     /// The offloads that are not stopped, by allocation and peer.
     by_peer: BTreeMap<(Key, SocketAddr), OffloadId>,
+    /// The number of entries in `by_peer` for each allocation.
+    counts: BTreeMap<Key, u64>,
 }
 
 impl Offloads {
     pub(super) fn new(max: usize) -> Self {
-        Self { max, entries: Slab::default(), by_peer: BTreeMap::new() }
+        Self { max, entries: Slab::default(), by_peer: BTreeMap::new(), counts: BTreeMap::new() }
     }
 
     #[inline]
@@ -171,6 +173,7 @@ impl AllocationTable {
         {
             let id = OffloadId(self.offloads.entries.insert(Entry::new(now, key, offload, sampled_bytes)));
             self.offloads.by_peer.insert((key, peer), id);
+            *self.offloads.counts.entry(key).or_default() += 1;
             self.order(Order::StartOffload { id, offload: Box::new(offload) });
         }
     }
@@ -233,7 +236,7 @@ impl AllocationTable {
         let limits = &self.limits;
         let rates = [limits.rate, limits.rate_per_user, limits.rate_per_source, limits.rate_total];
         let burst = rates.iter().fold(u64::MAX, |least, rate| least.min(rate.burst()));
-        burst / 2 / self.offloads.of_allocation(key).count().max(1) as u64
+        burst / 2 / self.offloads.counts.get(&key).copied().unwrap_or(1)
     }
 
     /// Charges or refunds the rates, so that an offload has `advance` unused bytes. If a rate does not allow that, the offload runs out of
@@ -302,10 +305,21 @@ impl AllocationTable {
         ids.into_iter().for_each(|id| self.stop_offload(id));
     }
 
+    /// Stops the offload of an allocation's channel to `peer`, if there is one.
+    pub(super) fn stop_offload_to(&mut self, key: Key, peer: SocketAddr) {
+        if let Some(&id) = self.offloads.by_peer.get(&(key, peer)) {
+            self.stop_offload(id);
+        }
+    }
+
     fn stop_offload(&mut self, id: OffloadId) {
         let Some(entry) = self.offloads.entries.get_mut(id.0) else { return };
         entry.is_stopped = true;
         self.offloads.by_peer.remove(&(entry.allocation, entry.offload.peer));
+        if let Some(count @ 2..) = self.offloads.counts.remove(&entry.allocation) {
+            self.offloads.counts.insert(entry.allocation, count - 1);
+        }
+
         self.order(Order::StopOffload { id });
     }
 }

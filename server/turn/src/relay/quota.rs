@@ -16,10 +16,17 @@ use siphasher::sip::SipHasher13;
 
 use meetpoint_proto::explain::RelayLimit;
 
+use crate::holder::Holder;
 use crate::relay::hash::{self, source_hash, user_hash};
 use crate::relay::rate::{Account, Meters, Prepaid};
 use crate::relay::{MAX_ALLOCATIONS, RelayLimits};
 use crate::response::TurnError;
+
+/// A node reaches all its peers through one allocation, so it may have this many times the
+/// permissions and channels of another client.
+const NODE_PEERS_FACTOR: u16 = 512;
+/// This fraction of all permissions and channels is reserved for allocations of ordinary size.
+const RESERVE_DIVISOR: u32 = 4;
 
 /// A quota that is used up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -331,9 +338,16 @@ impl<N> Usage<N> {
 }
 
 impl Total {
-    fn take(&self, count: u16, limit: u32) -> bool {
-        let next = |used: u32| used.checked_add(count.into()).filter(|used| *used <= limit);
-        self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+    /// Counts `more` entries for an allocation that has `held`, and returns the sum. `each` is the
+    /// limit for an ordinary allocation, and `total` the limit for all of them.
+    fn take(&self, held: u16, more: usize, holder: Holder, each: u16, total: u32) -> Option<u16> {
+        let factor = if holder == Holder::Other { 1 } else { NODE_PEERS_FACTOR };
+        let sum = checked_sum(held, more, each.saturating_mul(factor))?;
+
+        let limit = if sum > each && more > 0 { total - total / RESERVE_DIVISOR } else { total };
+        let next = |used: u32| used.checked_add((sum - held).into()).filter(|used| *used <= limit);
+        self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
+        Some(sum)
     }
 
     fn give_back(&self, count: u16) {
@@ -361,22 +375,22 @@ impl QuotaShare {
     }
 
     /// Counts `count` more permissions, or none if a quota does not allow all of them.
-    pub(crate) fn take_permissions(&mut self, count: usize, limits: &RelayLimits) -> Result<(), Quota> {
-        let sum = checked_sum(self.permissions, count, limits.permissions).ok_or(Quota::Permissions)?;
-        if !self.quotas.permissions.take(sum - self.permissions, limits.permissions_total) {
-            return Err(Quota::Permissions);
-        }
-        self.permissions = sum;
+    pub(crate) fn take_permissions(
+        &mut self,
+        count: usize,
+        holder: Holder,
+        limits: &RelayLimits,
+    ) -> Result<(), Quota> {
+        let all = &self.quotas.permissions;
+        let sum = all.take(self.permissions, count, holder, limits.permissions, limits.permissions_total);
+        self.permissions = sum.ok_or(Quota::Permissions)?;
         Ok(())
     }
 
     /// Counts one more channel, unless a quota is used up.
-    pub(crate) fn take_channel(&mut self, limits: &RelayLimits) -> Result<(), Quota> {
-        let sum = checked_sum(self.channels, 1, limits.channels).ok_or(Quota::Channels)?;
-        if !self.quotas.channels.take(1, limits.channels_total) {
-            return Err(Quota::Channels);
-        }
-        self.channels = sum;
+    pub(crate) fn take_channel(&mut self, holder: Holder, limits: &RelayLimits) -> Result<(), Quota> {
+        let sum = self.quotas.channels.take(self.channels, 1, holder, limits.channels, limits.channels_total);
+        self.channels = sum.ok_or(Quota::Channels)?;
         Ok(())
     }
 

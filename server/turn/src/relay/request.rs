@@ -144,6 +144,18 @@ impl Refresher {
 }
 
 impl AllocationTable {
+    /// Charges a node's request for a permission or a channel to its allocation. Returns `false` if
+    /// the request must be charged to its source instead.
+    pub(crate) fn take_request(&mut self, request: &Request<'_>) -> bool {
+        if !matches!(request.message.method(), CREATE_PERMISSION | CHANNEL_BIND) {
+            return false;
+        }
+
+        let now_ns = self.shared.nanos(request.now);
+        let allocation = self.find(&request.tuple).and_then(|key| self.slab.get_mut(key));
+        allocation.is_some_and(|allocation| allocation.take_request(now_ns))
+    }
+
     /// The allocation that a request is about, if its user is the one who made it. Credentials with another expiry are the
     /// same user's (RFC 8656, section 5).
     fn allocation_of(&self, request: &Request<'_>, user: &str) -> Result<Key, TurnError> {
@@ -291,7 +303,14 @@ impl AllocationTable {
         }
 
         let allocation = self.slab.get_mut(key).ok_or(TurnError::AllocationMismatch)?;
+        let old_peer = allocation.peer_of(request.now, number);
         allocation.bind(request.now, number, peer, &self.limits)?;
+        if old_peer != Some(peer) {
+            for rebound in old_peer.into_iter().chain([peer]) {
+                self.stop_offload_to(key, rebound);
+            }
+        }
+
         self.reschedule(key);
         Ok(Outcome::Response(Writer::new(Class::Success, CHANNEL_BIND, message.transaction_id())))
     }

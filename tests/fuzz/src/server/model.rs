@@ -160,7 +160,7 @@ impl Model {
             granted.permissions.insert(peer.ip(), now + PERMISSION_LIFETIME);
         }
         granted.permissions.retain(|_, until| now < *until);
-        assert!(granted.permissions.len() <= most, "too many permissions");
+        assert!(granted.permissions.len() <= peer_limit(user, most), "too many permissions");
     }
 
     pub(super) fn bind(
@@ -175,11 +175,14 @@ impl Model {
         assert!((0x4000..=0x7FFF).contains(&number) && peer.port() != 0, "{number:#x} {peer}");
         let granted = self.of(client, user);
         granted.channels.retain(|_, (_, until)| now < *until);
+        if meetpoint_turn::is_node_user(user) {
+            granted.channels.retain(|other, (bound, _)| *other != number && *bound != peer);
+        }
         for (other, (bound, _)) in &granted.channels {
             assert_eq!(*other == number, *bound == peer, "{number:#x} {peer} is bound otherwise");
         }
         granted.channels.insert(number, (peer, now + CHANNEL_LIFETIME));
-        assert!(granted.channels.len() <= most, "too many channels");
+        assert!(granted.channels.len() <= peer_limit(user, most), "too many channels");
     }
 
     /// Records that a socket is closed. An allocation is gone with its last socket.
@@ -266,4 +269,9 @@ pub(super) fn source_key(source: SocketAddr) -> IpAddr {
         IpAddr::V4(ip) => ip.into(),
         IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() & !u128::from(u64::MAX)).into(),
     }
+}
+
+/// Returns how many permissions or channels an allocation of `user` may have.
+fn peer_limit(user: &str, configured: usize) -> usize {
+    if meetpoint_turn::is_node_user(user) { 512 * configured } else { configured }
 }
