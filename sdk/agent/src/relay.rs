@@ -39,6 +39,7 @@ mod replace;
 mod set;
 mod streams;
 mod survey;
+mod users;
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -224,6 +225,11 @@ impl Relays {
 
     /// Returns the time at which [`Self::handle_timeout`] should next be called.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.clients.values().filter_map(Client::deadline).chain(self.next_decision()).min()
+    }
+
+    /// Returns the earliest timer that depends on the [`Demand`].
+    fn next_decision(&self) -> Option<Instant> {
         let udp_deadline = match self.udp {
             Udp::Waiting { until } => Some(until),
             Udp::Unknown | Udp::Works | Udp::Blocked => None,
@@ -238,7 +244,7 @@ impl Relays {
             self.recovery_timeout(),
         ];
 
-        self.clients.values().map(Client::deadline).chain(timers).flatten().min()
+        timers.into_iter().flatten().min()
     }
 
     /// Returns the oldest pending event.
@@ -442,10 +448,10 @@ impl Relays {
         self.retiring.clear();
         self.recovery = Recovery::default();
 
-        self.process_client_events(now, env);
         for id in self.ids().collect::<Vec<AllocationId>>() {
             self.report_lost(id);
         }
+        self.process_client_events(now, env);
         self.events.push_back(RelayEvent::Candidates);
     }
 
@@ -579,22 +585,6 @@ impl Relays {
         }
     }
 
-    /// Binds a channel to a peer that is about to exchange data. Returns the channel if this call
-    /// has requested it.
-    pub(crate) fn bind(
-        &mut self,
-        now: Instant,
-        env: &mut Env,
-        id: AllocationId,
-        to: SocketAddr,
-    ) -> Option<Channel> {
-        let client = self.clients.get_mut(&id)?;
-        let number = client.bind(env, now, to)?;
-
-        let Access { socket, server, .. } = *client.access();
-        Some(Channel { socket, server, number })
-    }
-
     /// Processes the clients' pending events and removes clients that have closed.
     fn process_client_events(&mut self, now: Instant, env: &mut Env) {
         for id in self.ids().collect::<Vec<AllocationId>>() {
@@ -617,11 +607,9 @@ impl Relays {
                     }
                     ClientEvent::Bound { remote } => {
                         let channel = self.channel(id, remote);
-                        self.allocations.channels.insert(pair(remote));
                         self.events.push_back(RelayEvent::Channel { pair: pair(remote), channel });
                     }
                     ClientEvent::PeerRemoved { remote } => {
-                        self.allocations.channels.remove(&pair(remote));
                         self.events.push_back(RelayEvent::Channel { pair: pair(remote), channel: None });
                     }
                     ClientEvent::Silent => self.on_unresponsive(now, id),
@@ -695,7 +683,6 @@ impl Relays {
             self.clients.get(&id).map(|client| client.remotes().collect()).unwrap_or_default();
         for remote in remotes {
             let pair = CandidatePair { base: Base::Relay(id), remote };
-            self.allocations.channels.remove(&pair);
             self.events.push_back(RelayEvent::Channel { pair, channel: None });
         }
 

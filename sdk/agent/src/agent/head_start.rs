@@ -54,8 +54,7 @@ impl Agent {
         pair: CandidatePair,
         allows_head_start: bool,
     ) {
-        let Base::Relay(id) = pair.base else { return };
-        let requested = self.relays.for_allocation(id).bind(now, &mut self.env, id, pair.remote);
+        let requested = self.relays.bind(now, &mut self.env, peer, pair);
 
         if let Some(channel) = requested
             && allows_head_start

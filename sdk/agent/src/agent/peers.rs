@@ -326,6 +326,7 @@ impl Agent {
             self.peer_names.remove(&(folded_name(finished.name.as_str()), peer));
             self.budget.sockets.set_used(peer, SmallSet::default());
             self.peers.remove(&peer);
+            self.relays.release(now, peer);
             for number in self.requests.of_roaming(peer) {
                 self.drop_request(number);
             }
@@ -420,7 +421,8 @@ impl Agent {
             } else if was_overloaded {
                 self.retry_after_overload(now, number);
             } else {
-                self.fail_request(now, number, Refusal::new(Code::NoPath).detail(plan));
+                let refusal = Refusal::new(Code::NoPath).detail(plan);
+                self.fail_request(now, number, self.relay_limit_error(now).unwrap_or(refusal));
             }
         }
 

@@ -18,8 +18,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(3);
 impl Agent {
     /// Handles a relay's notice that it has dropped a packet on this pair.
     pub(super) fn on_rate_limit_notice(&mut self, now: Instant, pair: CandidatePair, limit: RelayLimit) {
-        let found = self.peers.iter().find(|(_, peer)| peer.path.is_selected(pair));
-        let Some(peer) = found.map(|(id, _)| *id) else { return };
+        let is_selected = |id: &&NodeId| self.peers.get(*id).is_some_and(|peer| peer.path.is_selected(pair));
+        let Some(&peer) = self.relays.users.of(pair).iter().find(is_selected) else { return };
         self.env.push(Output::RateLimited { peer, limit });
 
         let is_due = self.rate_limit_reported_at.is_none_or(|at| now >= at + REPORT_INTERVAL);

@@ -6,11 +6,12 @@
 
 use std::net::SocketAddr;
 
-use meetpoint_proto::{Mapping, NodeId};
+use meetpoint_proto::wire::Refusal;
+use meetpoint_proto::{Code, Mapping, NodeId};
 use web_time::Instant;
 
 use super::{Agent, Peer};
-use crate::api::{CandidatePair, Output, Socket, StreamId};
+use crate::api::{CandidatePair, Limit, Output, Socket, StreamId};
 use crate::path::{self, PathAgent};
 use crate::relay::{self, Demand, RelayEvent, RelaySet, Relays, Use};
 use crate::requests::Purpose;
@@ -48,7 +49,13 @@ impl Agent {
                 RelayEvent::Lost(id) => self.feed_paths(now, || path::Input::AllocationLost(id)),
                 RelayEvent::Channel { pair, channel } => {
                     self.env.push(Output::Channel { pair, channel });
-                    self.feed_paths(now, || path::Input::Channel { pair, is_bound: channel.is_some() });
+
+                    let is_bound = channel.is_some();
+                    let users = &mut self.relays.users;
+                    let peers = if is_bound { users.of(pair).to_vec() } else { users.remove_pair(pair) };
+                    for peer in peers {
+                        self.feed_path(now, peer, path::Input::Channel { pair, is_bound });
+                    }
                 }
                 RelayEvent::RateLimited { pair, limit } => self.on_rate_limit_notice(now, pair, limit),
                 RelayEvent::Unreachable => {
@@ -220,7 +227,20 @@ impl Agent {
 
     /// Handles the expired timers of all relays.
     pub(super) fn run_relays(&mut self, now: Instant) {
-        self.for_each_relay(now, &|relays, cx, demand| relays.handle_timeout(now, cx, demand));
+        // Computing the demand visits every peer, which is too slow for each channel's timer.
+        if self.peers.is_empty() || self.relays.is_decision_due(now) {
+            self.for_each_relay(now, &|relays, cx, demand| relays.handle_timeout(now, cx, demand));
+        } else {
+            self.with_relays(now, |relays, cx| relays.run_clients(now, cx.env));
+        }
+    }
+
+    /// Returns the error for a failed connection attempt if a relay has no room for more peers.
+    pub(super) fn relay_limit_error(&self, now: Instant) -> Option<Refusal> {
+        let limit = Limit::RelayedPeers;
+        let detail = format!("the limit `{}` was reached: {}", limit.name(), limit.advice());
+
+        self.relays.is_full(now).then(|| Refusal::new(Code::NoPath).detail(detail))
     }
 
     /// Advances the replacement of outdated allocations at all relays.

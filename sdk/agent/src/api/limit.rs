@@ -41,7 +41,10 @@ impl Limit {
                 "attempts are delayed or rejected; connect to fewer peers concurrently"
             }
             Self::Cpu => "connection attempts time out; give the process more CPU time",
-            Self::RelayedPeers => "the relay cannot carry more peers of this node",
+            Self::RelayedPeers => {
+                "the relay cannot carry more peers of this node; upgrade the server, or raise its \
+                 `--relay-peers` or `--relay-allocations`"
+            }
             Self::ReceiveBudget => "peers must wait; read or close unused streams, or raise `receive_budget`",
         }
     }

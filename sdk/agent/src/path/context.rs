@@ -2,7 +2,7 @@
 //!
 //! The agent owns this context and passes it in on each call.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::addr::{self, AddressClass};
@@ -124,7 +124,7 @@ impl SentChecks {
 pub(crate) struct Allocations {
     pub(crate) granted: SmallMap<AllocationId, Allocation>,
     /// Pairs with a channel, in which data can go.
-    pub(crate) channels: SmallSet<CandidatePair>,
+    pub(crate) channels: BTreeSet<CandidatePair>,
     /// Where the server relays; none if it does not, or not for this cluster.
     pub(crate) servers: Vec<IpAddr>,
     /// The keys of the relays, by each of their addresses.

@@ -15,20 +15,23 @@
 //! stalls traffic to all peers. It also does not support IPv6 relaying, and it pulls in 76 crates.
 //! The server's tests still use that crate as an independent client implementation.
 
+mod numbers;
 mod peers;
 mod responses;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
+use meetpoint_proto::Timers;
 use meetpoint_proto::wire::StunAccess;
 use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
-use crate::small::{SmallMap, SmallTimers};
+use crate::small::SmallMap;
 use crate::stun::{Credential, TransactionId, TurnRequest};
-use peers::{FIRST_CHANNEL, Peer};
+use numbers::Numbers;
+use peers::Peer;
 
 /// Initial retransmission timeout. It is as short as the one for Binding requests, because a
 /// connect call may be waiting for the response.
@@ -68,7 +71,7 @@ pub(crate) enum ClientEvent {
     Moved,
     /// A channel was bound and now carries the data to and from this peer.
     Bound { remote: SocketAddr },
-    /// This peer was idle, so it was removed along with its channel.
+    /// This peer was idle or released, so it was removed along with its channel.
     PeerRemoved { remote: SocketAddr },
     /// The server did not respond to [`Client::verify`] in time. Retransmission continues.
     Silent,
@@ -162,13 +165,13 @@ pub(crate) struct Client {
     /// Servers that have redirected the client.
     redirected_from: Vec<SocketAddr>,
     transactions: SmallMap<TransactionId, Transaction>,
-    peers: SmallMap<SocketAddr, Peer>,
-    /// The peer for each channel number in use.
-    numbers: SmallMap<u16, SocketAddr>,
-    next_number: u16,
-    /// The channel numbers of removed peers, most recent first.
-    past_channels: VecDeque<(SocketAddr, u16)>,
-    timers: SmallTimers<Timer>,
+    /// Requests for permissions and channels that are waiting for earlier ones to complete.
+    queued: VecDeque<TurnRequest>,
+    peers: BTreeMap<SocketAddr, Peer>,
+    numbers: Numbers,
+    /// When a peer was last rejected because of a limit.
+    full_at: Option<Instant>,
+    timers: Timers<Timer>,
     events: VecDeque<ClientEvent>,
 }
 
@@ -199,11 +202,11 @@ impl Client {
             ticket: None,
             redirected_from: Vec::new(),
             transactions: SmallMap::default(),
-            peers: SmallMap::default(),
-            numbers: SmallMap::default(),
-            next_number: FIRST_CHANNEL,
-            past_channels: VecDeque::new(),
-            timers: SmallTimers::default(),
+            queued: VecDeque::new(),
+            peers: BTreeMap::new(),
+            numbers: Numbers::default(),
+            full_at: None,
+            timers: Timers::default(),
             events: VecDeque::new(),
         };
 
@@ -308,7 +311,7 @@ impl Client {
         }
 
         self.transactions.clear();
-        self.timers = SmallTimers::default();
+        self.timers = Timers::default();
 
         // Send nothing to an unresponsive server: a late retransmission could delete the next
         // allocation on this socket.
@@ -424,6 +427,8 @@ impl Client {
                 Timer::Peer(remote) => self.refresh_peer(env, now, remote),
             }
         }
+
+        self.send_queued(env, now);
     }
 
     /// Schedules a refresh halfway through the lifetime, which leaves time to recover from
@@ -446,7 +451,7 @@ impl Client {
 
         self.phase = Phase::Closed;
         self.transactions.clear();
-        self.timers = SmallTimers::default();
+        self.timers = Timers::default();
     }
 
     fn remove_transaction(&mut self, id: TransactionId) -> Option<Transaction> {
@@ -463,6 +468,10 @@ impl Client {
 
     /// Sends or retransmits a request, or fails it if no attempts remain.
     fn send_attempt(&mut self, env: &mut Env, now: Instant, id: TransactionId) {
+        if self.transactions.get(&id).is_some_and(|pending| self.is_obsolete(&pending.request)) {
+            self.remove_transaction(id);
+        }
+
         let is_stream = self.is_stream();
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
 

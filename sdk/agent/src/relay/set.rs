@@ -3,13 +3,16 @@
 //! The set consists of the *home relay*, which new connections use initially, and any relays the
 //! server has chosen for individual peers.
 
-use std::iter::once;
+use std::iter::{from_fn, once};
 use std::net::{IpAddr, SocketAddr};
 
+use meetpoint_proto::NodeId;
 use web_time::{Duration, Instant};
 
+use super::client::Access;
+use super::users::ChannelUsers;
 use super::{Context, Demand, RelayEvent, Relays, Server, Udp};
-use crate::api::{AllocationId, Socket};
+use crate::api::{AllocationId, Base, CandidatePair, Channel, Socket};
 use crate::env::Env;
 use crate::path::Allocations;
 
@@ -28,6 +31,7 @@ struct Other {
 #[derive(Debug, Default)]
 pub(crate) struct RelaySet {
     pub(crate) home: Relays,
+    pub(crate) users: ChannelUsers,
     others: Vec<Other>,
     allocations: Allocations,
     sweep_at: Option<Instant>,
@@ -150,11 +154,70 @@ impl RelaySet {
     /// The next change at any relay.
     pub(crate) fn poll_event(&mut self) -> Option<RelayEvent> {
         self.merge();
-        self.all_mut().find_map(|relays| {
+        let event = self.all_mut().find_map(|relays| {
             // Paths find out themselves that a chosen relay is unreachable.
-            relays.events.retain(|event| !relays.is_reserved || *event != RelayEvent::Unreachable);
-            relays.poll_event()
-        })
+            let is_home = relays.is_home();
+            from_fn(|| relays.poll_event()).find(|event| is_home || *event != RelayEvent::Unreachable)
+        })?;
+
+        if let RelayEvent::Channel { pair, channel } = event {
+            match channel {
+                Some(_) => self.allocations.channels.insert(pair),
+                None => self.allocations.channels.remove(&pair),
+            };
+        }
+        Some(event)
+    }
+
+    /// Returns whether a timer that depends on the [`Demand`] has expired.
+    pub(crate) fn is_decision_due(&self, now: Instant) -> bool {
+        self.all().filter_map(Relays::next_decision).chain(self.sweep_at).any(|at| at <= now)
+    }
+
+    /// Handles only the timers for retransmissions and refreshes.
+    pub(crate) fn run_clients(&mut self, now: Instant, env: &mut Env) {
+        for relays in self.all_mut() {
+            for client in relays.clients.values_mut() {
+                client.handle_timeout(env, now);
+            }
+            relays.process_client_events(now, env);
+        }
+    }
+
+    /// Binds a channel to a peer that is about to exchange data. Returns the channel if this call
+    /// has requested it.
+    pub(crate) fn bind(
+        &mut self,
+        now: Instant,
+        env: &mut Env,
+        peer: NodeId,
+        pair: CandidatePair,
+    ) -> Option<Channel> {
+        let Base::Relay(id) = pair.base else { return None };
+        let client = self.for_allocation(id).clients.get_mut(&id)?;
+        let Access { socket, server, .. } = *client.access();
+
+        let number = client.bind(env, now, pair.remote);
+        if client.has_number(pair.remote) {
+            self.users.insert(peer, pair);
+        }
+        Some(Channel { socket, server, number: number? })
+    }
+
+    /// Releases the channels of a peer that no longer has a path.
+    pub(crate) fn release(&mut self, now: Instant, peer: NodeId) {
+        for pair in self.users.remove_peer(peer) {
+            if let Base::Relay(id) = pair.base
+                && let Some(client) = self.for_allocation(id).clients.get_mut(&id)
+            {
+                client.release(now, pair.remote);
+            }
+        }
+    }
+
+    /// Returns whether any allocation has recently had no room for a peer.
+    pub(crate) fn is_full(&self, now: Instant) -> bool {
+        self.all().flat_map(|relays| relays.clients.values()).any(|client| client.is_full(now))
     }
 
     pub(crate) fn allocations(&self) -> &Allocations {
@@ -164,8 +227,6 @@ impl RelaySet {
     fn merge(&mut self) {
         let granted = self.all().flat_map(|relays| relays.allocations.granted.iter());
         self.allocations.granted = granted.map(|(id, allocation)| (*id, *allocation)).collect();
-        self.allocations.channels =
-            self.all().flat_map(|relays| relays.allocations.channels.iter()).copied().collect();
         self.allocations.reserved = self.all().skip(1).flat_map(Relays::ids).collect();
         let clients = self.all().flat_map(|relays| relays.clients.values());
         let relays = clients.filter_map(|client| {

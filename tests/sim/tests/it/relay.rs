@@ -2,6 +2,7 @@
 
 mod black_holes;
 mod choice;
+mod many_peers;
 mod recovery;
 
 use std::net::IpAddr;

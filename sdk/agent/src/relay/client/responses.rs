@@ -55,6 +55,7 @@ impl Client {
             _ => env.counters.unsolicited += 1,
         }
 
+        self.send_queued(env, now);
         true
     }
 
@@ -121,7 +122,7 @@ impl Client {
                     self.schedule_peer_refresh(peer, now + PERMISSION_REFRESH_INTERVAL);
                 }
             }
-            (TurnRequest::Bind { peer, .. }, Phase::Granted) => {
+            (TurnRequest::Bind { peer, .. }, Phase::Granted) if !self.is_obsolete(request) => {
                 self.schedule_peer_refresh(*peer, now + PERMISSION_REFRESH_INTERVAL);
                 self.handle_channel_bound(*peer);
             }
@@ -170,6 +171,10 @@ impl Client {
     pub(super) fn handle_error(&mut self, env: &mut Env, now: Instant, id: TransactionId, code: u16) {
         let Some(Transaction { request, .. }) = self.remove_transaction(id) else { return };
 
+        if code == 508 && matches!(request, TurnRequest::Permit(_) | TurnRequest::Bind { .. }) {
+            self.report_full(env, now);
+        }
+
         match (request, code) {
             // 437 (Allocation Mismatch): delete the stale allocation on this socket, then retry.
             (TurnRequest::Allocate { .. }, 437) if !self.has_cleared => {
@@ -214,7 +219,7 @@ impl Client {
             // A single peer may have caused the error, so retry each one separately.
             (TurnRequest::Permit(peers), _) if peers.len() > 1 => {
                 for peer in peers {
-                    self.start_request(env, now, TurnRequest::Permit(vec![peer]), 0);
+                    self.enqueue(env, now, TurnRequest::Permit(vec![peer]));
                 }
             }
             (TurnRequest::Permit(peers), _) => {
@@ -222,7 +227,7 @@ impl Client {
                     self.schedule_peer_refresh(peer, now + PEER_RETRY_DELAY);
                 }
             }
-            (TurnRequest::Bind { peer, .. }, _) => self.schedule_peer_refresh(peer, now + PEER_RETRY_DELAY),
+            (TurnRequest::Bind { peer, .. }, _) => self.handle_bind_failed(now, peer),
         }
 
         self.last_error = self.is_closed().then_some(code);

@@ -1,6 +1,6 @@
 //! The client against the real server, on a line that loses, repeats and forges.
 
-use std::collections::BTreeMap;
+mod many_peers;
 
 use meetpoint_proto::PresenceId;
 use meetpoint_turn::{
@@ -8,7 +8,6 @@ use meetpoint_turn::{
     Secrets, StunServer, node_user,
 };
 
-use super::peers::MAX_PEERS;
 use super::responses::{MAX_REDIRECTIONS, MISMATCH_RETRY_DELAY, QUOTA_RETRY_DELAY};
 use super::*;
 use crate::api::{Output, StreamId};
@@ -75,6 +74,7 @@ struct Rig {
     newest: Vec<u8>,
     /// The datagrams that were relayed to peers.
     relayed: Vec<(SocketAddr, Vec<u8>)>,
+    limits_reached: usize,
 }
 
 impl Rig {
@@ -93,6 +93,7 @@ impl Rig {
             lose_about: None,
             newest: Vec::new(),
             relayed: Vec::new(),
+            limits_reached: 0,
         }
     }
 
@@ -105,6 +106,10 @@ impl Rig {
         loop {
             let mut answers = Vec::new();
             while let Some(output) = self.env.pop() {
+                if matches!(output, Output::LimitReached(crate::api::Limit::RelayedPeers)) {
+                    self.limits_reached += 1;
+                    continue;
+                }
                 let Output::Transmit { socket: Socket::Main, to, payload, .. } = output else {
                     panic!("{output:?}")
                 };
@@ -383,22 +388,6 @@ fn a_stream_has_no_ticket() {
         let asked = Datagram::parse(&payload).unwrap();
         assert_eq!(asked.asks_for_ticket(), expect);
     }
-}
-
-#[test]
-fn tables_are_bounded() {
-    let mut rig = Rig::new(RelayLimits::default());
-    let mut client = rig.client(access(1, 3600));
-    rig.carry(&mut client);
-    let peers: BTreeMap<u16, SocketAddr> =
-        (0..1000).map(|n| (n, SocketAddr::from(([20, 1, (n >> 8) as u8, n as u8], 1)))).collect();
-    for peer in peers.values() {
-        client.permit(&mut rig.env, rig.now, &[*peer]);
-        client.bind(&mut rig.env, rig.now, *peer);
-        client.send(&mut rig.env, rig.now, *peer, b"x");
-    }
-    assert_eq!((client.peers.len(), client.numbers.len()), (MAX_PEERS, MAX_PEERS));
-    assert!(client.transactions.len() <= 2 * MAX_PEERS);
 }
 
 /// A client that has answered the challenge of its server and waits for its allocation.
