@@ -20,9 +20,11 @@ use quinn::udp::RecvMeta;
 
 use super::paths::SyntheticAddr;
 
-/// Maximum number of relayed packets waiting for QUIC (1.2 MB, or 6.6 MB with jumbo packets). When
-/// the queue is full, the oldest packet is dropped and QUIC recovers from the loss.
-const MAX_QUEUED_PACKETS: usize = 1024;
+/// The space for relayed packets that are waiting for QUIC, which is enough for one full packet
+/// from each of 5,000 peers. When it is full, the oldest packets are dropped.
+const MAX_QUEUED_BYTES: usize = 8 << 20;
+/// The approximate memory that a queued packet needs in addition to its contents.
+const PACKET_OVERHEAD_BYTES: usize = 64;
 
 /// Splits `contents` into packets of `segment_size` bytes and prepends a header to each one.
 ///
@@ -65,17 +67,27 @@ pub(crate) struct ReceiveQueue(Mutex<Queue>);
 #[derive(Debug, Default)]
 struct Queue {
     packets: VecDeque<(SyntheticAddr, Box<[u8]>)>,
+    bytes: usize,
     waker: Option<Waker>,
+}
+
+impl Queue {
+    fn pop(&mut self) -> Option<(SyntheticAddr, Box<[u8]>)> {
+        let (sender, packet) = self.packets.pop_front()?;
+        self.bytes -= packet.len() + PACKET_OVERHEAD_BYTES;
+        Some((sender, packet))
+    }
 }
 
 impl ReceiveQueue {
     /// Queues a packet and wakes the reader. Drops the oldest packet if the queue is full.
     pub(crate) fn push(&self, sender: SyntheticAddr, packet: &[u8]) {
         let mut queue = self.0.lock();
-        if queue.packets.len() >= MAX_QUEUED_PACKETS {
-            queue.packets.pop_front();
-        }
         queue.packets.push_back((sender, packet.into()));
+        queue.bytes += packet.len() + PACKET_OVERHEAD_BYTES;
+        while queue.bytes > MAX_QUEUED_BYTES {
+            queue.pop();
+        }
 
         // Release the lock first, so that the woken task does not contend for it.
         let waker = queue.waker.take();
@@ -96,7 +108,7 @@ impl ReceiveQueue {
         let mut queue = self.0.lock();
         let mut filled = 0;
         for (buffer, meta) in buffers.iter_mut().zip(metas) {
-            let Some((sender, packet)) = queue.packets.pop_front() else { break };
+            let Some((sender, packet)) = queue.pop() else { break };
             let len = packet.len().min(buffer.len());
             buffer[..len].copy_from_slice(&packet[..len]);
             *meta = RecvMeta { addr: sender.socket_addr(), len, stride: len, ecn: None, dst_ip: None };
@@ -158,10 +170,10 @@ mod tests {
     fn queue_of_relayed_packets_is_bounded() {
         let relayed = ReceiveQueue::default();
         let sender = SyntheticAddr::of(&meetpoint_proto::NodeId::from_bytes([1; 32]));
-        for n in 0..2 * MAX_QUEUED_PACKETS {
-            relayed.push(sender, &n.to_be_bytes());
+        for _ in 0..2 * MAX_QUEUED_BYTES / 1024 {
+            relayed.push(sender, &[0; 1024 - PACKET_OVERHEAD_BYTES]);
         }
 
-        assert_eq!(relayed.0.lock().packets.len(), MAX_QUEUED_PACKETS);
+        assert_eq!(relayed.0.lock().packets.len(), MAX_QUEUED_BYTES / 1024);
     }
 }
