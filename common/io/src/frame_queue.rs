@@ -3,7 +3,7 @@
 //! A stream never loses data, so a sender whose packets are relayed over one keeps increasing its
 //! rate until some queue overflows. Everything else that uses the stream then waits behind that
 //! backlog. This queue limits the wait by dropping a packet when a backlog persists, which makes
-//! the sender slow down. [`limit_unsent_bytes`] keeps the backlog from forming in the kernel, where
+//! the sender slow down. [`tune_socket`] keeps the backlog from forming in the kernel, where
 //! nothing could be dropped.
 //!
 //! Frames are written in the order in which they were queued. STUN requests and responses are never
@@ -52,14 +52,25 @@ pub fn channel() -> (Sender, Receiver) {
     (Sender(Arc::clone(&shared)), Receiver(shared))
 }
 
-/// Makes writes to a TCP socket wait while the kernel has a batch that it has not sent yet.
+/// Configures a connected TCP socket that may carry relayed packets.
 ///
-/// This does not limit the bytes in flight. It has no effect on systems other than Linux and
-/// Android, or if a sandbox rejects the option, in which case the connection merely has more delay.
+/// Writes wait while the kernel has a batch that it has not sent yet, which does not limit the bytes
+/// in flight. Except on loopback, the socket also uses BBR, because random loss slows CUBIC down.
+///
+/// This has no effect on systems other than Linux and Android. If the kernel rejects an option, the
+/// connection keeps the system's default.
 #[cfg(not(target_family = "wasm"))]
-pub fn limit_unsent_bytes(socket: &socket2::SockRef<'_>) {
+pub fn tune_socket(socket: &socket2::SockRef<'_>) {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     let _ = socket.set_tcp_notsent_lowat(MAX_BATCH_BYTES as u32);
+
+    #[cfg(target_os = "linux")]
+    if let Some(peer) = socket.peer_addr().ok().and_then(|peer| peer.as_socket())
+        && !peer.ip().to_canonical().is_loopback()
+    {
+        let _ = socket.set_tcp_congestion(b"bbr");
+    }
+
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
     let _ = socket;
 }

@@ -207,8 +207,10 @@ impl Egress {
             // A sandbox may refuse the option, and most paths do not need it.
             let _ = socket2::SockRef::from(&socket).set_tcp_mss(PUBLIC_TCP_MSS);
         }
-        meetpoint_io::frame_queue::limit_unsent_bytes(&socket2::SockRef::from(&socket));
-        socket.connect(to).await
+
+        let stream = socket.connect(to).await?;
+        meetpoint_io::frame_queue::tune_socket(&socket2::SockRef::from(&stream));
+        Ok(stream)
     }
 
     /// The addresses of a host, without those that nothing may go to.

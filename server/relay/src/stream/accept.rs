@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_io::frame_queue::limit_unsent_bytes;
+use meetpoint_io::frame_queue::tune_socket;
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_turn::{Cidr, ListenerId};
 use parking_lot::Mutex;
@@ -244,7 +244,7 @@ fn certificate_alert(error: &io::Error) -> Option<AlertDescription> {
 fn set_options(stream: &TcpStream) -> io::Result<()> {
     // Small packets are sent at once.
     stream.set_nodelay(true)?;
-    limit_unsent_bytes(&SockRef::from(stream));
+    tune_socket(&SockRef::from(stream));
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_TIME).with_interval(KEEPALIVE_INTERVAL);
     // Windows sends ten probes, and its early versions refuse another number.
     let keepalive = if cfg!(windows) { keepalive } else { keepalive.with_retries(KEEPALIVE_RETRIES) };

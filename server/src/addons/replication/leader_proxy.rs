@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use meetpoint_broker::{RelayAccess, Site};
 use meetpoint_ingress::Ingress;
-use meetpoint_io::frame_queue::limit_unsent_bytes;
+use meetpoint_io::frame_queue::tune_socket;
 use meetpoint_io::tasks::Tasks;
 use meetpoint_logs::Logs;
 use meetpoint_proto::wire::StunServer;
@@ -151,7 +151,7 @@ impl LeaderProxy {
         mut permit: ConnectionPermit,
     ) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        limit_unsent_bytes(&SockRef::from(&stream));
+        tune_socket(&SockRef::from(&stream));
         let mut first = [0];
         // A client that only measures latency closes the connection without sending anything.
         if timeout(HEAD_TIMEOUT, stream.peek(&mut first)).await?? == 0 {

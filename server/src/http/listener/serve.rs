@@ -20,7 +20,7 @@ use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use meetpoint_acme::{ACME_PROTOCOL, CHALLENGE_PATH};
-use meetpoint_io::frame_queue::limit_unsent_bytes;
+use meetpoint_io::frame_queue::tune_socket;
 use meetpoint_relay::{
     ConnectionPermit, RelayHandle, STUN_ALPN, STUN_REQUEST, StreamKind, TLS_HANDSHAKE, TURN_ALPN,
 };
@@ -188,7 +188,7 @@ impl Shared {
             // Control messages are small and must not wait for each other.
             tcp.set_nodelay(true)?;
             // Any connection may turn out to carry relayed packets.
-            limit_unsent_bytes(&SockRef::from(tcp));
+            tune_socket(&SockRef::from(tcp));
             arrived_at = ArrivedAt(tcp.local_addr()?);
         }
         let opening = async {

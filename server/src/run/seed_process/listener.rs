@@ -19,7 +19,7 @@ use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use meetpoint_acme::{ACME_PROTOCOL, CHALLENGE_PATH};
-use meetpoint_io::frame_queue::limit_unsent_bytes;
+use meetpoint_io::frame_queue::tune_socket;
 use meetpoint_proto::seed::HOME_OFFLINE;
 use meetpoint_relay::{
     ConnectionPermit, HandshakeQueue, RelayHandle, STUN_ALPN, StreamKind, TLS_HANDSHAKE, TURN_ALPN,
@@ -115,7 +115,7 @@ impl Shared {
         mut permit: ConnectionPermit,
     ) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        limit_unsent_bytes(&SockRef::from(&stream));
+        tune_socket(&SockRef::from(&stream));
         let source = self.controls.gate().identify(&mut stream, peer, &mut permit).await?;
         let Some(record) = timeout(OPEN_TIMEOUT, first_tls_record(&mut stream)).await?? else {
             let health = service_fn(|request| std::future::ready(Ok::<_, Infallible>(self.health(&request))));
