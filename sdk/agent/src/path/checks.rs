@@ -129,6 +129,7 @@ impl PathAgent {
             cx.counters.checks_repeated += 1;
             return;
         }
+        self.keys.used_by_peer = Some(ticket);
 
         if let Base::Carrier(_) = pair.base {
             // This check came through a third peer. Accept data on that route, but do not start

@@ -43,6 +43,9 @@ pub(super) struct Keys {
     tickets: VecDeque<TicketKeys>,
     /// The newest ticket under which a check of this node was answered: the peer has it for certain.
     proven: Option<TicketId>,
+    /// The ticket of the peer's latest check. If the peer has missed or declined the later tickets,
+    /// it keeps using this one for consent checks.
+    pub(super) used_by_peer: Option<TicketId>,
     seen: VecDeque<TransactionId>,
 }
 
@@ -53,6 +56,7 @@ impl Keys {
             takes_short_names: false,
             tickets: VecDeque::new(),
             proven: None,
+            used_by_peer: None,
             seen: VecDeque::new(),
         }
     }
@@ -75,7 +79,7 @@ impl Keys {
     /// Adds a ticket, if need be in the place of the oldest one that is not in use.
     pub(super) fn add(&mut self, keys: TicketKeys) {
         if self.tickets.len() >= MAX_KEYS {
-            let needed = |keys: &TicketKeys| Some(keys.ticket) == self.proven;
+            let needed = |keys: &TicketKeys| [self.proven, self.used_by_peer].contains(&Some(keys.ticket));
             if let Some(oldest) = self.tickets.iter().rposition(|keys| !needed(keys)) {
                 self.tickets.remove(oldest);
             }
@@ -152,6 +156,21 @@ mod tests {
         let mut known = Keys::new(NodeId::from_bytes([1; 32]), NodeId::from_bytes([2; 32]));
         known.add(keys(1));
         known
+    }
+
+    #[test]
+    fn keys_that_either_side_uses_outlast_unused_tickets() {
+        let mut known = known();
+        known.add(keys(2));
+        known.set_proven(ticket(2));
+        known.used_by_peer = Some(ticket(1));
+
+        for n in 3..20 {
+            known.add(keys(n));
+        }
+
+        assert!(known.get(ticket(1)).is_some() && known.get(ticket(2)).is_some());
+        assert_eq!(known.len(), MAX_KEYS);
     }
 
     #[test]
