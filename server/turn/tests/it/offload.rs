@@ -5,15 +5,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use meetpoint_proto::PresenceId;
-use meetpoint_turn::message::REFRESH;
+use meetpoint_turn::message::{CHANNEL_BIND, REFRESH};
 use meetpoint_turn::{
     Allowance, ByteRate, Config, Holder, Input, Offload, OffloadId, OffloadTraffic, Output, RENEWAL_INTERVAL,
-    Traffic, node_user,
+    Traffic, attr, node_user,
 };
 use proptest::prelude::*;
 
 use crate::common::{CLIENT, PRIMARY_MAIN, addr};
-use crate::turn::{CHANNEL, Client, END, PEER, TurnRig, channel_data, with};
+use crate::turn::{Attr, CHANNEL, Client, END, PEER, TurnRig, channel_data, with};
 
 /// Enough packets to start an offload.
 pub(crate) const BURST: usize = 40;
@@ -245,7 +245,15 @@ impl Nodes {
             }
             Step::Bind(node, other) => {
                 let (client, peer) = (client(node), if node == other { addr(PEER) } else { relayed[other] });
-                shell.turn.bind(&client, CHANNEL, &peer.to_string());
+                let peer = peer.to_string();
+                let [high, low] = CHANNEL.to_be_bytes();
+                let number = [high, low, 0, 0];
+                let attributes = [Attr::Raw(attr::CHANNEL_NUMBER, &number), Attr::Peer(&peer)];
+
+                // Rebinding a channel stops its offload.
+                let bind = shell.turn.request(&client, CHANNEL_BIND, &attributes);
+                shell.turn.rig.hear(SOURCES[node], &bind);
+                shell.run();
             }
             Step::End(node) => {
                 let client = client(node);
