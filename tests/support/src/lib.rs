@@ -15,6 +15,8 @@ pub mod dependencies;
 #[cfg(all(target_os = "linux", feature = "harness"))]
 pub mod harness;
 #[cfg(unix)]
+pub mod hub_load;
+#[cfg(unix)]
 pub mod lab;
 pub mod line;
 #[cfg(target_os = "linux")]
