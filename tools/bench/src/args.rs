@@ -13,6 +13,7 @@ use super::connections::ConnectionsArgs;
 use super::detours::DetoursArgs;
 use super::engine::Span;
 use super::forgetful::ForgetfulArgs;
+use super::hub::HubArgs;
 use super::ingress::IngressArgs;
 use super::joins::JoinsArgs;
 use super::lines::LinesArgs;
@@ -73,6 +74,8 @@ pub enum Command {
     Connections(ConnectionsArgs),
     /// Measure one stream on lossy, long and congested lines, beside TCP and iroh. Needs root, socat and tinyproxy.
     Lines(LinesArgs),
+    /// Measure one node that serves thousands of peers, and compare it with iroh. Needs root.
+    Hub(HubArgs),
     /// Measure the npm package in a browser and in Node.js. Needs root.
     Pages(PagesArgs),
     /// Let two members with a slow route between them speak, with a third one near to both. Needs root.

@@ -29,6 +29,7 @@ pub mod exchange;
 mod followers;
 pub mod forgetful;
 pub mod histogram;
+pub mod hub;
 pub mod ingress;
 pub mod joins;
 pub mod lines;

@@ -8,7 +8,7 @@ fn main() -> ExitCode {
     use meetpoint_bench::args::{Cli, Command};
     use meetpoint_bench::program::program;
     use meetpoint_bench::{
-        blocks, connections, detours, forgetful, ingress, joins, lines, logs, matrix, members, messages,
+        blocks, connections, detours, forgetful, hub, ingress, joins, lines, logs, matrix, members, messages,
         pages, reach, run, sdk, services, socket, upgrade,
     };
     use meetpoint_faults::{self as faults, kept};
@@ -29,6 +29,7 @@ fn main() -> ExitCode {
         Command::Upgrade(args) => upgrade::run(&args),
         Command::Connections(args) => connections::run(&args),
         Command::Lines(args) => lines::run(&args),
+        Command::Hub(args) => hub::run(&args),
         Command::Pages(args) => pages::run(&args),
         Command::Kills(args) => messages::kills::run(&args),
         Command::Member(args) => messages::kills::member(&args),

@@ -2,6 +2,10 @@
 //!
 //! `relay ADDRESS` serves at a TCP and UDP port. `offer RELAY PORT` connects each stream to a local port. `pipe RELAY` connects standard input
 //! and output to that offer.
+//!
+//! `hub` runs the commands of the hub benchmark, using the relay at the address in `BENCH_RELAY`.
+
+mod hub;
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -26,7 +30,8 @@ async fn main() -> Outcome {
         ["relay", address] => relay(address.parse()?).await,
         ["offer", relay, port] => offer(relay.parse()?, port.parse()?).await,
         ["pipe", relay] => pipe(relay.parse()?).await,
-        _ => Err("expected `relay ADDRESS`, `offer RELAY PORT` or `pipe RELAY`".into()),
+        ["hub"] => hub::workload::run().await,
+        _ => Err("expected `relay ADDRESS`, `offer RELAY PORT`, `pipe RELAY` or `hub`".into()),
     }
 }
 
