@@ -5,6 +5,7 @@
 //! connection and a busy connection in the node network, and plays its events one after the other
 //! ([`play`]). The factors are the tables in [`deployments`], [`networks`] and [`events`], and the
 //! checks are in [`guarantees`]. The nodes are native processes, or run in a browser ([`pages`]).
+//! In addition, [`hub`] connects 200 peers to one node in each deployment.
 //!
 //! | variable | meaning |
 //! |---|---|
@@ -19,6 +20,7 @@ mod connection;
 pub(crate) mod deployments;
 mod events;
 mod guarantees;
+mod hub;
 mod networks;
 mod pace;
 mod pages;

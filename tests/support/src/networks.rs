@@ -133,7 +133,8 @@ impl Site {
     pub fn nginx_config(&self, port: u16, identity: &str, lines: &str) -> String {
         let folder = self.folder.path().display();
         let config = format!(
-            "daemon off; master_process off; pid {folder}/nginx.pid; error_log stderr; events {{}} http {{ access_log off; \
+            "daemon off; master_process off; pid {folder}/nginx.pid; error_log stderr; \
+             events {{ worker_connections 2048; }} http {{ access_log off; \
              client_body_temp_path {folder}/bodies; proxy_temp_path {folder}/answers; \
              server {{ listen {port} ssl; ssl_certificate {identity}; ssl_certificate_key {identity}; {lines} }} }}"
         );
