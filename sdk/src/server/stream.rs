@@ -139,7 +139,7 @@ async fn open_through(
 /// # Errors
 /// See [`OpenError`].
 pub(crate) async fn stream(options: &OpenOptions) -> Result<(ServerStream, bool), OpenError> {
-    let link = connect_with_deadline(options, Instant::now() + OPEN_TIMEOUT).await?;
+    let link = connect_offering(options, tls::REQUEST_ALPN, Instant::now() + OPEN_TIMEOUT).await?;
     match link.unproven {
         Some(_) => Err(OpenError::SecretUnproven { server: options.server.clone() }),
         None => Ok((ServerStream(link.stream), link.secure)),
@@ -181,11 +181,19 @@ impl AsyncWrite for ServerStream {
     }
 }
 
-/// Connects to a server before the deadline.
+/// Opens the connection for a control channel before the deadline.
 pub(crate) fn connect_with_deadline(
     options: &OpenOptions,
     deadline: Instant,
 ) -> BoxFuture<'_, Result<Link, OpenError>> {
+    connect_offering(options, tls::CONTROL_ALPN, deadline)
+}
+
+fn connect_offering<'a>(
+    options: &'a OpenOptions,
+    protocols: &'static [&'static [u8]],
+    deadline: Instant,
+) -> BoxFuture<'a, Result<Link, OpenError>> {
     Box::pin(async move {
         let server = &options.server;
         let late = |stage| move |_elapsed| OpenError::TimedOut { server: server.clone(), stage };
@@ -195,11 +203,13 @@ pub(crate) fn connect_with_deadline(
         let Connected { tcp, local, remote } =
             tcp::connect(&options.egress, server, secure, stays_local, deadline).await?;
         let (stream, binding, unproven): (Box<dyn ByteStream>, _, _) = if secure {
-            let opened =
-                match timeout_at(deadline, secured(options, tcp)).await.map_err(late(OpenStage::Tls))? {
-                    Ok(opened) => opened,
-                    Err(error) => return Err(seed::diagnose(options, error, deadline).await),
-                };
+            let opened = match timeout_at(deadline, secured(options, tcp, protocols))
+                .await
+                .map_err(late(OpenStage::Tls))?
+            {
+                Ok(opened) => opened,
+                Err(error) => return Err(seed::diagnose(options, error, deadline).await),
+            };
             let binding = secret_trust::channel_binding(opened.0.get_ref().1);
             (Box::new(opened.0), binding, opened.1)
         } else {
@@ -241,9 +251,10 @@ pub(crate) async fn connect_beside(
 async fn secured(
     options: &OpenOptions,
     tcp: Box<dyn ByteStream>,
+    protocols: &'static [&'static [u8]],
 ) -> Result<(TlsStream<Box<dyn ByteStream>>, Option<Unproven>), OpenError> {
     let unverified: Option<Arc<Unverified>> = (!options.secrets.keys().is_empty()).then(Arc::default);
-    let how = (tls::CONTROL_ALPN, options.pins.clone(), unverified.clone());
+    let how = (protocols, options.pins.clone(), unverified.clone());
     let stream = secured_as(options, tcp, how).await?;
     let unverified = unverified.as_deref().and_then(Unverified::get).copied();
     let Some(fingerprint) = unverified.filter(|found| !options.secrets.has_proven(*found)) else {

@@ -35,6 +35,9 @@ use trust::UnknownIssuer;
 /// The control channel is a WebSocket, which starts as HTTP/1.1 (RFC 6455, section 1.7). The second name is that of STUN and
 /// TURN (RFC 7443), for servers whose TURN port is opened by the same function; HTTP servers ignore it.
 pub(crate) const CONTROL_ALPN: &[&[u8]] = &[b"http/1.1", TURN_ALPN];
+/// The protocols for all other requests. The list must differ from [`CONTROL_ALPN`], which an
+/// overloaded server uses to recognize joins and hold them back.
+pub(crate) const REQUEST_ALPN: &[&[u8]] = &[b"http/1.1", b"http/1.0", TURN_ALPN];
 pub(crate) const TURN_ALPN: &[u8] = b"stun.turn";
 
 /// Receives the fingerprint of a certificate that was accepted without a pin or a root.

@@ -272,8 +272,12 @@ impl OpenError {
             | Self::SecretDiffers { .. }
             | Self::SecretUnproven { .. }
             | Self::CaptivePortal { .. }
-            | Self::HomeOffline { .. }
-            | Self::Tls { .. } => true,
+            | Self::HomeOffline { .. } => true,
+            // An overloaded server sends this alert, and relies on the node to back off.
+            Self::Tls { source, .. } => !matches!(
+                source.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()),
+                Some(rustls::Error::AlertReceived(rustls::AlertDescription::UserCanceled))
+            ),
             // A page cannot tell whether anything has responded.
             Self::Upgrade { .. } => !cfg!(target_family = "wasm"),
             _ => false,
