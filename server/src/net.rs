@@ -5,6 +5,7 @@ pub(crate) mod challenge_listener;
 pub(crate) mod gate;
 pub(crate) mod hop;
 pub(crate) mod identity;
+pub(crate) mod join_queue;
 pub(crate) mod listen;
 pub(crate) mod mux;
 pub(crate) mod trusted_proxies;

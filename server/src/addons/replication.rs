@@ -485,7 +485,7 @@ fn process_of(
         data: config.data.clone(),
         troubles: Arc::clone(troubles),
         servers: Arc::new(consensus),
-        tls: TlsTerminator::new(tls),
+        tls: TlsTerminator::new(tls, &controls.gate().joins, true),
         controls: controls.clone(),
         http_port: config.http.port(),
         stun_ports: StunPorts::of(&turn.listen_addrs),

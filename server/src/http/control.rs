@@ -20,6 +20,7 @@ pub(crate) mod buffer;
 pub(crate) mod frames;
 mod inline_relay;
 pub(crate) mod join_limiter;
+mod join_progress;
 #[cfg(feature = "replication")]
 pub(crate) mod link;
 mod origin;
@@ -58,6 +59,7 @@ use tokio_tungstenite::tungstenite::{Error as SocketError, Message};
 use tracing::debug;
 
 use self::inline_relay::InlineRelay;
+use self::join_progress::JoinProgress;
 use self::preamble::{EarlyRequest, Preamble};
 use self::socket::{Socket, Upgrade};
 use super::App;
@@ -202,15 +204,18 @@ impl Route {
 /// Serves one control connection until it closes, then notifies the broker.
 async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route, preamble: Box<Preamble>) {
     let Some(socket) = Socket::open(pending).await else { return };
-    let permit = match admit(&app, source, route.via.as_ref()) {
-        Ok(permit) => permit,
-        Err(refusal) => return Box::pin(refuse(&socket, refusal)).await,
+    let join = match admit(&app, source, route.via.as_ref()) {
+        Ok(permit) => JoinProgress::new(app.access.gate.joins.occupy(), Some(permit)),
+        Err(refusal) => {
+            app.access.gate.joins.occupy().reject();
+            return Box::pin(refuse(&socket, refusal)).await;
+        }
     };
     let Ok(connection) = Box::pin(app.broker.open(source, route.via.clone())).await else { return };
     let id = connection.id;
 
     let relay = InlineRelay { relay: &app.stun.machines, source: source.ip() };
-    let cause = run_connection(&socket, Some(permit), connection, &app.broker, preamble, &relay).await;
+    let cause = run_connection(&socket, join, connection, &app.broker, preamble, &relay).await;
     drop(socket);
 
     let cause = Box::pin(route.verify(cause)).await;
@@ -219,18 +224,18 @@ async fn serve(pending: OnUpgrade, app: App, source: SocketAddr, route: Route, p
 }
 
 /// Reads and writes messages until the node or the broker closes the connection, and returns the
-/// apparent cause of the disconnect. `permit` is the connection's slot in the join limiter and is
-/// released as soon as the node has joined.
+/// apparent cause of the disconnect. `join` is released as soon as the node has joined.
 async fn run_connection(
     socket: &Socket,
-    mut permit: Option<JoinPermit>,
+    join: Box<JoinProgress>,
     connection: Connection,
     inbox: &impl Inbox,
     preamble: Box<Preamble>,
     relay: &InlineRelay<'_>,
 ) -> Disconnect {
     let Connection { id, outbound, too_slow } = connection;
-    let mut write = pin!(write_messages(socket, outbound, &mut permit));
+    let mut join = Some(join);
+    let mut write = pin!(write_messages(socket, outbound, &mut join));
     let mut read = pin!(read_messages(socket, inbox, id, preamble, relay));
 
     let end = tokio::select! {
@@ -295,20 +300,17 @@ async fn flush(socket: &Socket, time_limit: Duration) -> bool {
 async fn write_messages(
     socket: &Socket,
     mut outbound: queue::Receiver<Outgoing>,
-    permit: &mut Option<JoinPermit>,
+    join: &mut Option<Box<JoinProgress>>,
 ) {
     while let Some(first) = outbound.recv().await {
         for outgoing in std::iter::once(first).chain(std::iter::from_fn(|| outbound.pop())) {
+            let mut push = |text: &str| {
+                *join = join.take().and_then(|join| join.observe(text, socket.silence()));
+                socket.push(text)
+            };
             let has_room = match &outgoing {
-                Outgoing::Message(message) => {
-                    if matches!(**message, ServerMessage::Welcome(_))
-                        && let Some(permit) = permit.take()
-                    {
-                        permit.complete();
-                    }
-                    socket.push(&encode(message))
-                }
-                Outgoing::Frame(frame) => socket.push(frame),
+                Outgoing::Message(message) => push(&encode(message)),
+                Outgoing::Frame(frame) => push(frame),
             };
             if !has_room {
                 break;

@@ -16,6 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tracing::debug;
 
+use crate::net::join_queue::JoinQueue;
 use crate::net::trusted_proxies::TrustedProxies;
 
 /// How long a client may take to send its first bytes.
@@ -25,6 +26,7 @@ const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub(crate) struct Gate {
     pub(crate) connections: Arc<ConnectionLimiter>,
+    pub(crate) joins: Arc<JoinQueue>,
     pub(crate) proxies: Arc<TrustedProxies>,
 }
 
@@ -32,6 +34,7 @@ impl Gate {
     pub(crate) fn new(max: usize, max_per_source: usize, proxies: &[Cidr]) -> Self {
         Self {
             connections: ConnectionLimiter::new(max, max_per_source),
+            joins: JoinQueue::new(),
             proxies: Arc::new(TrustedProxies::new(proxies.to_vec())),
         }
     }

@@ -22,6 +22,7 @@ use meetpoint_proto::NetworkClass;
 use meetpoint_raft_types::Lag;
 use meetpoint_relay::ShardState;
 use prometheus_client::encoding::text::encode_registry;
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
@@ -62,6 +63,7 @@ pub(crate) struct ProcessState {
     /// `None` for a single server, and while no server leads.
     pub(crate) lag: Option<Lag>,
     pub(crate) certificate_ends_s: Option<u64>,
+    pub(crate) joins_shed: u64,
 }
 
 /// The numbers of connected members, by class.
@@ -162,7 +164,7 @@ fn process_registries(
     machines: &[ShardState],
     data: &Path,
     troubles: &Troubles,
-    ProcessState { is_draining, is_leading, lag, certificate_ends_s }: ProcessState,
+    ProcessState { is_draining, is_leading, lag, certificate_ends_s, joins_shed }: ProcessState,
 ) -> [Registry; 2] {
     let mut state = registry();
     let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
@@ -177,6 +179,9 @@ fn process_registries(
     let draining = Gauge::<i64>::default();
     draining.set(i64::from(is_draining));
     state.register("draining", "1 if this server is draining before shutdown, otherwise 0", draining);
+    let shed = Counter::<u64>::default();
+    shed.inc_by(joins_shed);
+    state.register("joins_shed", "Join attempts closed before the TLS handshake because of overload", shed);
     process::register_certificate(&mut state, certificate_ends_s);
     machines::register(&mut state, machines);
     process::register_lag(&mut state, lag);

@@ -68,7 +68,7 @@ impl Front {
     ) -> Self {
         let relay = controls.reloader().process().machines.clone();
         Self {
-            tls: TlsTerminator::new(tls),
+            tls: TlsTerminator::new(tls, &controls.gate().joins, true),
             control: ControlUpgrade::new(held, tasks, relay, controls, config.access_limits.head_timeout),
             gate: controls.gate().clone(),
             logs,

@@ -10,6 +10,8 @@
 //! Even a rejected attempt costs a TLS handshake, so retries are staggered. Each rejected node is
 //! given its own retry time, spaced to roughly match the rate at which joins complete. Nodes do not
 //! treat this kind of rejection as a failed attempt.
+//!
+//! Most overload never gets here, because [`crate::net::join_queue`] holds it before the handshake.
 
 use std::net::IpAddr;
 use std::sync::Arc;

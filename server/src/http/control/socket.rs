@@ -8,6 +8,7 @@
 use std::future::poll_fn;
 use std::io::{self, Cursor, Read, Write};
 use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
 
 use axum::extract::FromRequestParts;
 use axum::extract::ws::WebSocketUpgrade;
@@ -89,6 +90,8 @@ struct State<S> {
     fragments: Option<Box<WebSocketContext>>,
     /// Whether a pong is waiting to be flushed.
     has_pending_pong: bool,
+    /// When bytes were last received, or else when the socket was opened.
+    last_received: Instant,
 }
 
 impl Socket {
@@ -107,6 +110,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
             unsent: Buffer::default(),
             fragments: None,
             has_pending_pong: false,
+            last_received: Instant::now(),
         }))
     }
 
@@ -115,6 +119,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
     /// This method is cancel safe.
     pub(super) async fn receive(&self) -> Result<Message, Error> {
         poll_fn(|cx| self.0.lock().poll_receive(cx)).await
+    }
+
+    /// Returns how long the client has been silent.
+    pub(super) fn silence(&self) -> Duration {
+        self.0.lock().last_received.elapsed()
     }
 
     /// Buffers a text message for the next flush. Returns `false` if the batch is now full.
@@ -165,6 +174,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> State<S> {
         loop {
             let Some((header, len)) = first_frame(&self.received.bytes)? else {
                 ready!(self.received.poll_receive(cx, &mut self.stream))?;
+                self.last_received = Instant::now();
                 continue;
             };
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::http::control::buffer::Buffer;
 pub use crate::http::control::socket::receive_messages;
 use crate::http::listener::tls::TlsStream;
 
@@ -16,5 +17,5 @@ pub async fn accept_tls(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     config: Arc<ServerConfig>,
 ) -> io::Result<impl AsyncRead + AsyncWrite + Unpin> {
-    TlsStream::accept(stream, config).await
+    TlsStream::accept(stream, Buffer::default(), config).await
 }

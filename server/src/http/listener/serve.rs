@@ -146,7 +146,7 @@ impl Listener {
         let Ok(local) = self.socket.local_addr() else { return };
         let mut handoff = self.handoff.listen();
         let shared = Shared {
-            tls: TlsTerminator::new(self.tls),
+            tls: TlsTerminator::new(self.tls, &access.gate.joins, self.app.raft_group.servers.is_some()),
             plain: Arc::clone(&self.app.diagnostics.plain),
             gate: access.gate.clone(),
             router: self.router,

@@ -39,6 +39,7 @@ fn text(format: Format, metrics: &Metrics) -> String {
         seed_bytes: 0,
         process: ProcessState {
             is_draining: false,
+            joins_shed: 0,
             is_leading: true,
             lag: None,
             certificate_ends_s: Some(2),

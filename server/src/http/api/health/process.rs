@@ -172,8 +172,13 @@ async fn scrape(State(process): State<Process>, headers: HeaderMap) -> Result<Re
     let format = wanted(&headers);
     let certificate_ends_s = controls.reloader().process().identity.not_after_s();
     let lag = servers.own_lag().await.ok();
-    let state =
-        ProcessState { is_leading: false, lag, is_draining: controls.drain().is_on(), certificate_ends_s };
+    let state = ProcessState {
+        is_leading: false,
+        lag,
+        is_draining: controls.drain().is_on(),
+        certificate_ends_s,
+        joins_shed: controls.gate().joins.shed(),
+    };
     text_response(format, metrics::of_process(format, &machines, data, troubles, state))
 }
 

@@ -31,7 +31,7 @@ use tower::ServiceExt as _;
 use super::HeldConnections;
 use crate::http::control::turn_socket;
 use crate::http::control::{
-    InlineRelay, Preamble, Route, Socket, Upgrade, refuse, run_connection, secret_proof,
+    InlineRelay, JoinProgress, Preamble, Route, Socket, Upgrade, refuse, run_connection, secret_proof,
 };
 use crate::http::listener::arrival::{ByteStream, Security};
 use crate::http::listener::serve::MAX_HEAD_BYTES;
@@ -40,6 +40,7 @@ use crate::http::middleware::{forwarded, limit};
 use crate::lifecycle::controls::Controls;
 use crate::lifecycle::drain::Drain;
 use crate::net::hop::Hop;
+use crate::net::join_queue::JoinQueue;
 use crate::net::trusted_proxies::TrustedProxies;
 
 /// How long a request waits for a leader and its verdict. An election takes less.
@@ -68,6 +69,7 @@ struct Holder {
     tasks: Tasks,
     relay: RelayHandle,
     drain: Drain,
+    joins: Arc<JoinQueue>,
 }
 
 /// The facts of the connection on which a request has come.
@@ -87,13 +89,14 @@ impl ControlUpgrade {
         head_timeout: Duration,
     ) -> Self {
         let proxies = Arc::clone(&controls.gate().proxies);
+        let joins = Arc::clone(&controls.gate().joins);
         let router = Router::new()
             .route(CONTROL_PATH, get(upgrade))
             .layer(from_fn_with_state(Arc::clone(&proxies), forwarded::resolve))
             .layer(from_fn(limit::head))
             .layer(from_fn(problem::normalise))
             .layer(map_response(close_after_refusal))
-            .with_state(Holder { held, tasks, relay, drain: controls.drain().clone() });
+            .with_state(Holder { held, tasks, relay, drain: controls.drain().clone(), joins });
         Self { router, proxies, head_timeout }
     }
 
@@ -145,6 +148,8 @@ async fn upgrade(
         let relay = turn_socket::Destination::local(relay, source).await.map_err(Problem::into_response)?;
         return Ok(turn_socket::open(upgrade.buffered, relay, &headers));
     }
+
+    let join = JoinProgress::new(holder.joins.occupy(), None);
     let source = addr::unmap(source);
     let verdict = async {
         let link = held.link().await;
@@ -164,7 +169,7 @@ async fn upgrade(
     let (response, pending) = upgrade.accept(proof);
     tasks.spawn(
         "control connection",
-        Box::pin(hold(pending, holder.clone(), source, is_exposed, Route::new(None, hop), preamble)),
+        Box::pin(hold(pending, holder.clone(), source, is_exposed, Route::new(None, hop), preamble, join)),
     );
     Ok(response)
 }
@@ -176,6 +181,7 @@ async fn hold(
     is_exposed: bool,
     route: Route,
     preamble: Box<Preamble>,
+    join: Box<JoinProgress>,
 ) {
     let Holder { held, relay, drain, .. } = &holder;
     let Some(socket) = Socket::open(pending).await else { return };
@@ -187,7 +193,7 @@ async fn hold(
     let id = connection.id;
 
     let relay = InlineRelay { relay, source: source.ip() };
-    let cause = run_connection(&socket, None, connection, held, preamble, &relay).await;
+    let cause = run_connection(&socket, join, connection, held, preamble, &relay).await;
     drop(socket);
 
     let cause = Box::pin(route.verify(cause)).await;

@@ -43,17 +43,25 @@ enum Content<'a> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream<S> {
-    /// Does the handshake.
-    pub(crate) async fn accept(stream: S, config: Arc<ServerConfig>) -> io::Result<Box<Self>> {
+    /// Does the handshake. `received` contains the bytes that have already been read.
+    pub(crate) async fn accept(
+        stream: S,
+        received: Buffer,
+        config: Arc<ServerConfig>,
+    ) -> io::Result<Box<Self>> {
         let mut this = Box::new(Self {
             stream,
             tls: UnbufferedServerConnection::new(config).map_err(io::Error::other)?,
-            received: Buffer::default(),
+            received,
             plaintext: Buffer::default(),
             unsent: Buffer::default(),
             has_peer_closed: false,
             has_failed: false,
         });
+
+        poll_fn(|cx| Poll::Ready(this.process_received(cx))).await?;
+        poll_fn(|cx| Pin::new(&mut *this).poll_flush(cx)).await?;
+
         while this.tls.is_handshaking() {
             if this.has_peer_closed {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -75,12 +83,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream<S> {
             return Poll::Ready(Err(io::Error::other("TLS message is too long")));
         }
         ready!(self.received.poll_receive(cx, &mut self.stream))?;
+        Poll::Ready(self.process_received(cx))
+    }
+
+    fn process_received(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         let processed = self.process(None);
         if processed.is_err() {
             // The alert is sent only if that needs no waiting.
             let _ = self.unsent.poll_flush(cx, &mut self.stream);
         }
-        Poll::Ready(processed)
+        processed
     }
 
     /// Runs rustls until it needs more input, and then encrypts `content`.

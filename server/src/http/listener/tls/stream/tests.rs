@@ -10,6 +10,7 @@ use tokio_rustls::TlsConnector;
 
 use super::*;
 use crate::http::listener::tls::TlsTerminator;
+use crate::net::join_queue::JoinQueue;
 use crate::net::unverified_tls::channel_binding;
 
 type Client = tokio_rustls::client::TlsStream<DuplexStream>;
@@ -40,7 +41,10 @@ impl Rig {
         let mut client = client.with_root_certificates(roots).with_no_client_auth();
         // The ClientHello then spans several records.
         client.max_fragment_size = Some(100);
-        Self { server: TlsTerminator::new(Arc::new(server)), client: Arc::new(client).into() }
+        Self {
+            server: TlsTerminator::new(Arc::new(server), &JoinQueue::new(), true),
+            client: Arc::new(client).into(),
+        }
     }
 
     async fn connect(&self) -> (Box<TlsStream<DuplexStream>>, Option<ChannelBinding>, Client) {
@@ -104,4 +108,41 @@ async fn damaged_record_gets_an_alert_and_ends_the_connection() {
     assert!(server.write_all(b"more").await.is_err());
     drop(server);
     assert!(client.read_u8().await.unwrap_err().to_string().contains("BadRecordMac"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_control_channels_are_shed() {
+    let rig = Rig::new(cipher_suite::TLS13_AES_128_GCM_SHA256);
+    let joins = Arc::clone(&rig.server.joins);
+    let congest = async {
+        loop {
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            (0..1000).for_each(|_| joins.occupy().reject());
+            joins.occupy().complete(std::time::Duration::from_secs(10));
+        }
+    };
+
+    let connect = async {
+        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+        for protocols in ["http/1.1 stun.turn", "http/1.1 http/1.0 stun.turn", "h2 http/1.1", "stun.turn"] {
+            let mut config = ClientConfig::clone(rig.client.config());
+            config.max_fragment_size = None;
+            config.alpn_protocols = protocols.split(' ').map(|name| name.as_bytes().to_vec()).collect();
+            let connector = TlsConnector::from(Arc::new(config));
+
+            let (near, far) = duplex(PIPE_BYTES);
+            let name = ServerName::try_from("localhost").unwrap();
+            let (server, client) = tokio::join!(rig.server.accept(near), connector.connect(name, far));
+
+            let is_control = protocols == "http/1.1 stun.turn";
+            assert_eq!(server.is_err(), is_control, "{protocols}");
+            assert_eq!(client.is_err_and(|error| error.to_string().contains("UserCanceled")), is_control);
+        }
+    };
+
+    tokio::select! {
+        _ = congest => {}
+        () = connect => {}
+    }
+    assert_eq!(joins.shed(), 1);
 }
