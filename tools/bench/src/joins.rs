@@ -6,10 +6,12 @@
 //! cluster is effectively PRIVATE.
 
 mod crowd;
+mod dial;
 mod disk;
 mod import;
 mod node;
 mod stats;
+mod storm;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -27,6 +29,7 @@ use self::disk::Disk;
 use self::import::Import;
 use self::node::{CALLER, PROBE_INTERVAL, PROBER, count_at};
 use self::stats::JoinStats;
+pub use self::storm::StormArgs;
 use super::histogram::Histogram;
 use super::program::program;
 use super::table::list;
@@ -89,6 +92,12 @@ pub struct JoinsArgs {
     /// temporary files.
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
+    /// Pin all servers to these CPUs, given as a list for `taskset`.
+    #[arg(long, value_name = "LIST")]
+    pub server_cpus: Option<String>,
+    /// The options for a join storm.
+    #[command(flatten)]
+    pub storm: StormArgs,
 }
 
 /// Measures joins and prints what was found.
@@ -103,7 +112,10 @@ pub fn run(args: &JoinsArgs) -> Result<(), HarnessError> {
         return crowd::run_share();
     }
     println!("{}", machine());
-    runtime.block_on(measure(args))
+    match args.storm.storm {
+        Some(seconds) => runtime.block_on(storm::run(args, Duration::from_secs(seconds.into()))),
+        None => runtime.block_on(measure(args)),
+    }
 }
 
 async fn measure(args: &JoinsArgs) -> Result<(), HarnessError> {
@@ -111,7 +123,7 @@ async fn measure(args: &JoinsArgs) -> Result<(), HarnessError> {
         .map_err(|error| HarnessError::Unexpected(format!("--hold {}: {error}", args.hold)))?;
     let mut host = Host::start(args)?;
     let stats = Arc::new(JoinStats::default());
-    let mut crowd = gather(&host, args, &stats).await?;
+    let mut crowd = gather(&host, args, args.rate, None, &stats).await?;
 
     let before = host.usage()?;
     let import = if args.import { Some(Import::start(&host.server).await) } else { None };
@@ -172,7 +184,13 @@ async fn print_progress(stats: Arc<JoinStats>) {
 }
 
 /// Starts the load processes, and waits until all have made their nodes.
-async fn gather(host: &Host, args: &JoinsArgs, stats: &Arc<JoinStats>) -> Result<Crowd, HarnessError> {
+async fn gather(
+    host: &Host,
+    args: &JoinsArgs,
+    rate: f64,
+    max_waiting: Option<u32>,
+    stats: &Arc<JoinStats>,
+) -> Result<Crowd, HarnessError> {
     let all = std::iter::once(&host.server).chain(&host.followers);
     let servers: Vec<_> = all.skip(usize::from(args.spare_leader)).map(|server| server.http).collect();
     let needed = crowd::processes_for(args.nodes)?;
@@ -186,7 +204,7 @@ async fn gather(host: &Host, args: &JoinsArgs, stats: &Arc<JoinStats>) -> Result
         host.server.add_issuer();
     }
     let token = (!args.passes).then(|| host.server.join_token());
-    let plan = Plan { servers, token, tls: args.tls, nodes: args.nodes, rate: args.rate };
+    let plan = Plan { servers, token, tls: args.tls, nodes: args.nodes, rate, max_waiting };
     let processes = needed.max(args.processes);
     let crowd = Crowd::start(&plan, processes, stats)?;
     let is_ready = || stats.with(|seen| seen.ready_processes == processes);
@@ -397,5 +415,15 @@ fn start(args: &JoinsArgs, data: &Path, http: &str, more: &[&str]) -> Result<bin
     // The servers share this machine, so they cannot use the default ports.
     let mut flags = vec!["--http", http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
     flags.extend(args.meetpoint_arg.iter().map(String::as_str).chain(more.iter().copied()));
-    Ok(binary::Server::start(Command::new(program(args.meetpoint.as_deref())?), data, &flags))
+
+    let program = program(args.meetpoint.as_deref())?;
+    let command = match &args.server_cpus {
+        Some(cpus) => {
+            let mut taskset = Command::new("taskset");
+            taskset.arg("--cpu-list").arg(cpus).arg(program);
+            taskset
+        }
+        None => Command::new(program),
+    };
+    Ok(binary::Server::start(command, data, &flags))
 }

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use nix::sys::resource::{Resource, getrlimit};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::node::{Node, Server};
@@ -33,14 +34,41 @@ pub(super) struct Plan {
     pub(super) nodes: u32,
     /// First joins a second.
     pub(super) rate: f64,
+    /// The most nodes that are trying to join. If set, nodes are only created when they can start.
+    pub(super) max_waiting: Option<u32>,
+}
+
+impl Plan {
+    /// Creates a node, and returns it with the delay after which it is due.
+    fn node(&self, number: u32, server: &Arc<Server>) -> (Duration, Node) {
+        let source = Ipv4Addr::from_bits(FIRST_SOURCE.to_bits() + number);
+        let delay = Duration::from_secs_f64(f64::from(number) / self.rate);
+        (delay, Node::new(number, self.nodes, source, Arc::clone(server)))
+    }
 }
 
 /// The nodes of one process: every `step`th, from `first`.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Share {
     plan: Plan,
     first: u32,
     step: usize,
+}
+
+impl Share {
+    /// Runs the nodes, and delays further ones while too many are trying to join.
+    async fn run_bounded(self, max_waiting: u32, server: Arc<Server>, reporter: Reporter) {
+        let begun = Instant::now();
+        let places = Arc::new(Semaphore::new((max_waiting as usize).div_ceil(self.step)));
+        let mut running = JoinSet::new();
+
+        for number in (self.first..self.plan.nodes).step_by(self.step) {
+            let place = Arc::clone(&places).acquire_owned().await.ok();
+            let (delay, node) = self.plan.node(number, &server);
+            running.spawn(node.run(begun + delay, place, reporter.clone()));
+        }
+        while running.join_next().await.is_some() {}
+    }
 }
 
 /// A phase of the benchmark.
@@ -53,6 +81,7 @@ pub(super) enum Phase {
 
 /// The nodes of this process. They end when it is dropped.
 struct Local {
+    share: Share,
     server: Arc<Server>,
     reporter: Reporter,
     /// The nodes that have not started, each with its delay.
@@ -65,22 +94,26 @@ impl Local {
     fn new(share: &Share, reporter: Reporter) -> Result<Self, HarnessError> {
         let plan = &share.plan;
         let server = Arc::new(Server::new(plan.servers.clone(), plan.token.as_deref(), plan.tls)?);
-        let node = |number: u32| {
-            let source = Ipv4Addr::from_bits(FIRST_SOURCE.to_bits() + number);
-            let delay = Duration::from_secs_f64(f64::from(number) / plan.rate);
-            (delay, Node::new(number, plan.nodes, source, Arc::clone(&server)))
+        let numbers = (share.first..plan.nodes).step_by(share.step);
+        let waiting = match plan.max_waiting {
+            Some(_) => Vec::new(),
+            None => numbers.map(|number| plan.node(number, &server)).collect(),
         };
-        let waiting = (share.first..plan.nodes).step_by(share.step).map(node).collect();
+
         reporter.send(Report::Ready);
-        Ok(Self { server, reporter, waiting, running: JoinSet::new() })
+        Ok(Self { share: share.clone(), server, reporter, waiting, running: JoinSet::new() })
     }
 
     fn begin(&mut self, phase: Phase) {
         match phase {
+            Phase::Joins if let Some(max) = self.share.plan.max_waiting => {
+                let server = Arc::clone(&self.server);
+                self.running.spawn(self.share.clone().run_bounded(max, server, self.reporter.clone()));
+            }
             Phase::Joins => {
                 let begun = Instant::now();
                 for (delay, node) in std::mem::take(&mut self.waiting) {
-                    self.running.spawn(node.run(begun + delay, self.reporter.clone()));
+                    self.running.spawn(node.run(begun + delay, None, self.reporter.clone()));
                 }
             }
             Phase::Introductions => self.server.probing.cancel(),
@@ -130,6 +163,10 @@ impl Crowd {
         let remotes = (1..processes).map(|first| Remote::start(&share(first), Arc::clone(stats)));
         let remotes = remotes.collect::<Result<_, _>>()?;
         Ok(Self { local: Local::new(&share(0), Reporter::Here(Arc::clone(stats)))?, remotes })
+    }
+
+    pub(super) fn process_ids(&self) -> impl Iterator<Item = u32> {
+        self.remotes.iter().map(|remote| remote.0.id()).chain([std::process::id()])
     }
 
     pub(super) fn begin(&mut self, phase: Phase) -> Result<(), HarnessError> {

@@ -5,26 +5,20 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ed25519_dalek::SigningKey;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
 use futures_util::{SinkExt as _, StreamExt as _};
-use meetpoint_agent::{Agent, BackoffConfig, Config, Event, Input, Interface, Output, ServerRank};
-use meetpoint_proto::wire::{CONTROL_PATH, ClientMessage, Pass, ServerMessage, decode_server, encode};
+use meetpoint_agent::{Agent, BackoffConfig, Config, Event, Input, Interface, Output, ServerRank, Trial};
+use meetpoint_proto::wire::{ClientMessage, Pass, ServerMessage, decode_server, encode};
 use meetpoint_proto::{JoinToken, NodeId};
-use meetpoint_server::unverified_connector;
 use meetpoint_test_support::passes;
-use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpSocket, TcpStream};
-use tokio_rustls::TlsConnector;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
-use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tokio_util::sync::CancellationToken;
 
+use super::dial::{Dialer, Opened, Socket};
 use super::stats::{Report, Reporter};
 use crate::HarnessError;
-
-/// Ten thousand nodes must not take the memory that the server's are measured in.
-const BUFFER_BYTES: usize = 4 * 1024;
 
 /// The start of a page of the directory. Nodes read it but do not decode it, which would take the cores from the servers.
 const DIRECTORY_PAGE: &str = r#"{"type":"peers","#;
@@ -48,7 +42,7 @@ pub(super) struct Server {
     http: Vec<SocketAddr>,
     /// Without a token, nodes join by passes.
     token: Option<JoinToken>,
-    tls: Option<TlsConnector>,
+    dialer: Dialer,
     /// Cancelled when the probers are to begin.
     pub(super) probing: CancellationToken,
     /// Cancelled when the leader has been killed.
@@ -56,42 +50,15 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Nodes would check the certificate's fingerprint: that is their work, not the server's.
     pub(super) fn new(http: Vec<SocketAddr>, token: Option<&str>, tls: bool) -> Result<Self, HarnessError> {
         let token = token.map(str::parse::<JoinToken>).transpose();
         let token = token.map_err(|error| HarnessError::Unexpected(format!("the join token: {error}")))?;
-        let tls = tls.then(unverified_connector).transpose().map_err(HarnessError::io("TLS"))?;
-        Ok(Self { http, token, tls, probing: CancellationToken::new(), killed: CancellationToken::new() })
-    }
-
-    async fn connect(&self, source: Ipv4Addr, http: SocketAddr) -> Option<(Socket, SocketAddr)> {
-        let socket = TcpSocket::new_v4().ok()?;
-        socket.bind((source, 0).into()).ok()?;
-        let stream: TcpStream = socket.connect(http).await.ok()?;
-        stream.set_nodelay(true).ok()?;
-        let local = stream.local_addr().ok()?;
-        let stream: Box<dyn Bytes> = match &self.tls {
-            Some(connector) => {
-                let name = ServerName::from(http.ip());
-                Box::new(connector.connect(name, stream).await.ok()?)
-            }
-            None => Box::new(stream),
-        };
-        let url = format!("ws://{http}{CONTROL_PATH}");
-        let limits = WebSocketConfig::default()
-            .read_buffer_size(BUFFER_BYTES)
-            .write_buffer_size(BUFFER_BYTES)
-            .max_write_buffer_size(16 * BUFFER_BYTES);
-        let (socket, _) = client_async_with_config(url, stream, Some(limits)).await.ok()?;
-        Some((socket, local))
+        let dialer = Dialer::new(tls)?;
+        Ok(Self { http, token, dialer, probing: CancellationToken::new(), killed: CancellationToken::new() })
     }
 }
 
-trait Bytes: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Bytes for T {}
-
-type Socket = WebSocketStream<Box<dyn Bytes>>;
+type Opening = BoxFuture<'static, Option<Box<Opened>>>;
 
 /// A simulated node: an agent and its control connection.
 pub(super) struct Node {
@@ -99,6 +66,11 @@ pub(super) struct Node {
     source: Ipv4Addr,
     server: Arc<Server>,
     socket: Option<Socket>,
+    /// The connection that is being opened. The agent's timers keep running meanwhile.
+    opening: Option<Opening>,
+    trials: FuturesUnordered<BoxFuture<'static, (usize, Trial)>>,
+    /// The node's place among those that are trying to join for the first time.
+    waiting: Option<OwnedSemaphorePermit>,
     is_member: bool,
     call: Call,
     probe: Probe,
@@ -127,6 +99,8 @@ enum Call {
 
 enum Next {
     Frame(Option<Message>),
+    Opened(Option<Box<Opened>>),
+    Tried(usize, Trial),
     Alarm,
     LeaderKilled,
     Probing,
@@ -149,8 +123,19 @@ impl Node {
             _ if place == PROBER + 1 => Probe::Peer,
             _ => Probe::None,
         };
-        let mut node =
-            Self { agent, source, server, socket: None, is_member: false, call: Call::None, probe, number };
+        let mut node = Self {
+            agent,
+            source,
+            server,
+            socket: None,
+            opening: None,
+            trials: FuturesUnordered::new(),
+            waiting: None,
+            is_member: false,
+            call: Call::None,
+            probe,
+            number,
+        };
         if pass.is_some() {
             node.feed(Input::Pass(pass));
         }
@@ -174,7 +159,13 @@ impl Node {
     }
 
     /// Joins when it is due, and stays until it is dropped or refused for good.
-    pub(super) async fn run(mut self, due: Instant, reporter: Reporter) {
+    pub(super) async fn run(
+        mut self,
+        due: Instant,
+        waiting: Option<OwnedSemaphorePermit>,
+        reporter: Reporter,
+    ) {
+        self.waiting = waiting;
         tokio::time::sleep_until(due.into()).await;
         self.agent.handle_timeout(Instant::now());
         let mut first = Some(due);
@@ -187,6 +178,14 @@ impl Node {
                 },
                 Next::Frame(Some(Message::Close(_)) | None) => self.close(),
                 Next::Frame(Some(_)) => {}
+                Next::Opened(Some(opened)) => {
+                    let Opened { socket, local, remote } = *opened;
+                    self.opening = None;
+                    self.socket = Some(socket);
+                    self.feed(Input::ControlOpened { local, remote });
+                }
+                Next::Opened(None) => self.close(),
+                Next::Tried(server, trial) => self.feed(Input::ServerTried { server, trial }),
                 Next::Alarm => self.agent.handle_timeout(Instant::now()),
                 Next::Probing => {
                     self.probe =
@@ -233,10 +232,12 @@ impl Node {
     async fn perform(&mut self, reporter: &Reporter, first: &mut Option<Instant>) -> bool {
         while let Some(output) = self.agent.poll_output() {
             match output {
-                Output::OpenControl { server } => Box::pin(self.open(server)).await,
-                Output::CloseControl => self.socket = None,
+                Output::OpenControl { server } => self.open(server, reporter),
+                Output::TryServer { server } => self.try_server(server, reporter),
+                Output::CloseControl => self.disconnect(),
                 Output::SendControl(message) => self.send(&message).await,
                 Output::Event(Event::Joined { .. }) => {
+                    self.waiting = None;
                     let is_resumed = std::mem::replace(&mut self.is_member, true);
                     let first_after = first.take().map(|due| due.elapsed());
                     reporter.send(Report::Joined { first_after, is_resumed });
@@ -273,14 +274,19 @@ impl Node {
     async fn next(&mut self) -> Next {
         let due = self.agent.poll_timeout();
         let probe_due = if let Probe::Due(at) = self.probe { Some(at) } else { None };
-        let frame = async {
-            match &mut self.socket {
-                Some(socket) => socket.next().await.and_then(Result::ok),
-                None => std::future::pending().await,
+        let control = async {
+            match (&mut self.socket, &mut self.opening) {
+                (Some(socket), _) => Next::Frame(socket.next().await.and_then(Result::ok)),
+                (None, Some(opening)) => Next::Opened(opening.await),
+                (None, None) => std::future::pending().await,
             }
         };
+
         tokio::select! {
-            frame = frame => Next::Frame(frame),
+            // Messages come before timers, so that this process's lag is not blamed on the server.
+            biased;
+            next = control => next,
+            Some((server, trial)) = self.trials.next() => Next::Tried(server, trial),
             _ = alarm(due) => Next::Alarm,
             at = alarm(probe_due) => Next::ProbeDue(at),
             () = self.server.probing.cancelled(), if matches!(self.probe, Probe::Planned) => Next::Probing,
@@ -288,19 +294,42 @@ impl Node {
         }
     }
 
-    async fn open(&mut self, server: usize) {
-        let remote = self.server.http[server];
-        match self.server.connect(self.source, remote).await {
-            Some((socket, local)) => {
-                self.socket = Some(socket);
-                self.feed(Input::ControlOpened { local, remote });
-            }
-            None => self.close(),
+    fn open(&mut self, server: usize, reporter: &Reporter) {
+        // The agent emits no event when it abandons an unresponsive server for another one.
+        if std::mem::take(&mut self.is_member) {
+            reporter.send(Report::Left);
         }
+
+        reporter.send(Report::Attempt);
+        self.socket = None;
+        self.opening = Some(self.dial(server));
+    }
+
+    /// Probes a server as the SDK does, by opening a control channel and closing it.
+    fn try_server(&mut self, server: usize, reporter: &Reporter) {
+        reporter.send(Report::Trial);
+
+        let opening = self.dial(server);
+        self.trials.push(Box::pin(async move {
+            let Some(mut opened) = opening.await else { return (server, Trial::Failed) };
+            let _ = opened.socket.send(Message::Close(None)).await;
+            (server, Trial::Opened)
+        }));
+    }
+
+    fn dial(&self, index: usize) -> Opening {
+        let server = Arc::clone(&self.server);
+        let source = self.source;
+        Box::pin(async move { server.dialer.dial(source, server.http[index]).await })
+    }
+
+    fn disconnect(&mut self) {
+        self.socket = None;
+        self.opening = None;
     }
 
     fn close(&mut self) {
-        self.socket = None;
+        self.disconnect();
         self.feed(Input::ControlClosed);
     }
 

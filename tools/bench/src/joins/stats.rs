@@ -20,6 +20,10 @@ const MAX_KINDS: usize = 16;
 pub(super) enum Report {
     /// The process has made its nodes.
     Ready,
+    /// A node is opening a control connection.
+    Attempt,
+    /// A node is probing a server.
+    Trial,
     Joined {
         first_after: Option<Duration>,
         is_resumed: bool,
@@ -69,6 +73,8 @@ pub(super) struct JoinStats {
 #[derive(Debug, Default)]
 pub(super) struct Samples {
     pub(super) ready_processes: u32,
+    pub(super) attempts: u64,
+    pub(super) trials: u64,
     /// From the moment a request was due to its introduction, while all nodes are connected.
     pub(super) probes: Histogram,
     /// From the moment a first join was due to its welcome.
@@ -92,6 +98,8 @@ impl JoinStats {
         let mut seen = self.seen.lock();
         match report {
             Report::Ready => seen.ready_processes += 1,
+            Report::Attempt => seen.attempts += 1,
+            Report::Trial => seen.trials += 1,
             Report::Joined { first_after, is_resumed } => {
                 seen.resumed += u64::from(is_resumed);
                 match first_after {
