@@ -6,7 +6,7 @@
 //!
 //! When the grace period ends, the node's peers are sent updated permissions. Some of them may be
 //! offline at the time, so the broker keeps a record of the node and updates those peers when they
-//! reconnect.
+//! reconnect. Ephemeral nodes rarely return, so only the newest of their records are kept.
 
 use std::time::{Duration, Instant};
 
@@ -58,7 +58,13 @@ impl Broker {
     }
 
     /// Takes a presence that has ended out of rooms and watches, and begins its grace period.
-    pub(crate) fn end_standing(&mut self, now: Instant, conn: ConnId, presence: &mut Presence) {
+    pub(crate) fn end_standing(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        presence: &mut Presence,
+        has_exited: bool,
+    ) {
         let mut standing = std::mem::take(&mut presence.access.standing);
         let name = &presence.cluster;
         let node = presence.node;
@@ -93,6 +99,8 @@ impl Broker {
             presence: Some(presence.id),
             instance: presence.instance,
             is_overdue: false,
+            is_ephemeral: presence.ephemeral,
+            has_exited,
         };
         self.remember(now, name, node, absent);
     }
@@ -111,6 +119,30 @@ impl Broker {
                 for watcher in cluster.access.watchers(oldest) {
                     self.unwatch(watcher, oldest);
                 }
+            }
+        }
+    }
+
+    /// Ends a node's grace period, and forgets the oldest ephemeral node if there are too many.
+    pub(crate) fn grace_due(&mut self, now: Instant, name: &ClusterName, node: NodeId) {
+        self.end_grace(now, name, node);
+
+        let Some(access) = self.clusters.get_mut(name).map(|cluster| &mut cluster.access) else { return };
+        if access.absent.get(&node).is_some_and(|absent| absent.is_ephemeral) {
+            access.departed.push_back(node);
+        }
+        if access.departed.len() <= self.limits.departed_nodes {
+            return;
+        }
+
+        let Some(oldest) = access.departed.pop_front() else { return };
+        let Some(absent) = access.absent.get(&oldest) else { return };
+        let watchers = access.watchers(oldest);
+        // A node that has only lost its control connection may still be using its permits.
+        if absent.is_ephemeral && absent.is_overdue && (absent.has_exited || watchers.is_empty()) {
+            access.take_absent(oldest);
+            for watcher in watchers {
+                self.deny(now, watcher, oldest);
             }
         }
     }

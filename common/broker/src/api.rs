@@ -4,6 +4,7 @@ mod event;
 mod holder;
 mod input;
 mod lease;
+mod limit;
 mod output;
 mod room;
 mod seeds;
@@ -16,6 +17,7 @@ pub use input::{
     AnnouncedNode, ClusterConfig, ConnId, Disconnect, Input, RelayAccess, Site, Stamp, StunCredential,
 };
 pub use lease::{Author, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
+pub use limit::Limit;
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};
 pub use room::{BanTarget, Departure, RemovalPreview, RoomBan, RoomBanKey, RoomChange};
 pub use seeds::{LinkedSeed, RelayRoundTrip, Seeds, seed_relay_id, server_relay_id};

@@ -96,7 +96,7 @@ impl Broker {
             ClientMessage::Unsolicited { ticket } => self.unsolicited(now, conn, ticket),
             ClientMessage::Behavior { behavior } => self.handle_nat_behavior(now, conn, behavior),
             ClientMessage::Connect { request, peer, wait, .. } => {
-                self.connect(now, conn, request, Request { peer, wait });
+                self.connect(now, conn, request, Request { peer, wait, place: None, has_waited: false });
             }
             ClientMessage::CancelConnect { request } => self.cancel(conn, request),
             ClientMessage::TicketResult { ticket, outcome, rtt_us } => {
@@ -227,7 +227,7 @@ impl Broker {
         {
             self.timers.set(timer(conn), None);
         }
-        for timer in [Timer::Certificate, Timer::Liveness, Timer::Backlog] {
+        for timer in [Timer::Certificate, Timer::Liveness, Timer::Backlog, Timer::UnknownPeers] {
             self.timers.set(timer(conn), None);
         }
         self.take_deferred(conn);
@@ -235,6 +235,12 @@ impl Broker {
         self.sources.leave(state.source.ip());
         self.presences.remove(&presence.id);
         self.class_counts.replace(presence.class, None);
+        self.report_budget += presence.path_allowance.0 + presence.relay_choice.allowance.0;
+        self.turns.freed.push(conn);
+        for (request, pending) in &presence.requests {
+            self.release_request(&presence.cluster, conn, *request, pending);
+        }
+
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
         if cluster.announced.remove(&conn) {
             Arc::make_mut(&mut cluster.versions.current).remove(&conn);
@@ -248,10 +254,6 @@ impl Broker {
         let is_graceful = departure == Departure::Goodbye;
         if presence.report.is_some() && !is_graceful {
             cluster.lost.add(presence.node, presence.name.clone());
-        }
-        for (request, wanted) in &presence.requests {
-            cluster.stop_waiting(&wanted.peer, (conn, *request));
-            self.timers.set(Timer::Request(conn, *request), None);
         }
         for (request, name) in &presence.lease_requests {
             cluster.leases.withdraw(name, conn, *request);
@@ -277,7 +279,7 @@ impl Broker {
             self.notify_involved(&presence, involved, &message);
         }
 
-        self.end_standing(now, conn, &mut presence);
+        self.end_standing(now, conn, &mut presence, !silent);
         self.expect_return(now, &presence, departure == Departure::CutOff);
         if departure == Departure::CutOff {
             self.retry_waiting_for_absent(now, &presence);
@@ -287,13 +289,14 @@ impl Broker {
         self.contended_gone(now, contenders);
     }
 
-    /// Returns the members that have a path to this member, or are trying to connect to it.
+    /// Returns the members that have a path to this member, or a connection attempt with it.
     fn involved_with(&self, presence: &Presence) -> BTreeSet<ConnId> {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return BTreeSet::new() };
         let connected = presence.paths.peers().filter_map(|peer| cluster.members.get(peer).copied());
         let connecting = presence.targeted.iter().filter_map(|ticket| Some(self.tickets.get(ticket)?.asker));
+        let dialed = presence.requested.iter().filter_map(|ticket| Some(self.tickets.get(ticket)?.target));
 
-        connected.chain(connecting).collect()
+        connected.chain(connecting).chain(dialed).collect()
     }
 
     /// Sends `message` to those of the `involved` members that the directory does not notify.

@@ -124,12 +124,14 @@ impl Broker {
             is_nat_unknown: requester.behavior.is_none() || target.behavior.is_none(),
             moved: if let Cause::MovedPort { node, .. } = cause { Some(node) } else { None },
             is_target_passive: !target_active,
+            is_starting: true,
             retry_from: (!matches!(cause, Cause::MovedPort { is_last: true, .. })).then_some(now),
         };
 
         self.watch_introduced(now, requester_conn, record.nodes[1], for_requester.permit.as_deref());
         self.watch_introduced(now, target_conn, record.nodes[0], for_target.permit.as_deref());
         self.tickets.insert(ticket, record);
+        self.begin_turn(now, ticket, [requester_conn, target_conn]);
         self.note_pair(now, [requester_conn, target_conn], ticket);
         self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.ticket_lifetime));
         self.schedule_retry(now, ticket);

@@ -78,6 +78,7 @@ mod requests;
 mod resumption;
 mod retries;
 mod returns;
+mod reviews;
 mod rooms;
 mod round_trips;
 mod sites;
@@ -85,6 +86,7 @@ mod source;
 mod state;
 mod suspicions;
 mod tickets;
+mod turns;
 mod views;
 mod wall;
 mod witnesses;
@@ -99,7 +101,7 @@ pub use announcements::ANNOUNCED_FOR;
 pub use api::{
     AdmissionProof, AdmitRequest, AnnouncedNode, Author, BanTarget, Census, ClusterConfig, ConnId, Departure,
     Disconnect, Event, Forecast, HolderOrder, HolderReport, Input, LeaseAct, LeaseChange, LeaseChanged,
-    LeaseHolder, LeaseTaker, LinkedSeed, MemberState, MemberView, NotAnnounced, Output, PairAttempt,
+    LeaseHolder, LeaseTaker, Limit, LinkedSeed, MemberState, MemberView, NotAnnounced, Output, PairAttempt,
     PathView, PeerView, PresenceView, RefusedView, RelayAccess, RelayRoundTrip, RemovalPreview, RoomBan,
     RoomBanKey, RoomChange, SecretProof, Seeds, Site, Stamp, StunCredential, StunHost, Suspicion, Symptom,
     TicketSide, TokenProof, seed_relay_id, server_relay_id,
@@ -122,6 +124,7 @@ use returns::Returns;
 use round_trips::RoundTrips;
 use source::Sources;
 use state::{ClassCounts, Cluster, Conn, Phase, Presence, SilentJoin, Ticket, Timer};
+use turns::Turns;
 
 /// The state machine of a rendezvous server. The [crate] documentation describes its model.
 #[derive(Debug)]
@@ -152,6 +155,11 @@ pub struct Broker {
     tickets: BTreeMap<TicketId, Ticket>,
     /// Tickets that wait a moment for a late report.
     expired_tickets: BTreeMap<TicketId, Ticket>,
+    turns: Turns,
+    /// The number of pending connect requests of all members.
+    request_count: usize,
+    /// The unused part of [`Limits::path_reports`].
+    report_budget: usize,
     /// How many members each address has.
     sources: Sources,
     /// How the last introductions ended.
@@ -187,6 +195,9 @@ impl Broker {
             class_counts: ClassCounts::default(),
             tickets: BTreeMap::new(),
             expired_tickets: BTreeMap::new(),
+            turns: Turns::default(),
+            request_count: 0,
+            report_budget: limits.path_reports,
             sources: Sources::default(),
             pairs: Pairs::default(),
             hints: Hints::default(),
@@ -198,6 +209,11 @@ impl Broker {
 
     /// Takes an input. Then poll the outputs.
     pub fn handle(&mut self, now: Instant, input: Input) {
+        self.dispatch(now, input);
+        self.serve_turns(now);
+    }
+
+    fn dispatch(&mut self, now: Instant, input: Input) {
         match input {
             Input::Opened { conn, source } => self.opened(now, conn, addr::unmap(source)),
             Input::Site { conn, site } => self.set_site(conn, site),
@@ -294,7 +310,7 @@ impl Broker {
                 Timer::Liveness(conn) => self.close(now, conn, Refusal::new(Code::TooSlow)),
                 Timer::Certificate(conn) => self.membership_due(now, conn),
                 Timer::Backlog(conn) => self.backlog_due(now, conn),
-                Timer::Grace(key) => self.end_grace(now, &key.0, key.1),
+                Timer::Grace(key) => self.grace_due(now, &key.0, key.1),
                 Timer::Removals(cluster) => self.removals_due(now, cluster),
                 Timer::Lagging(cluster) => self.search_lagging(now, &cluster),
                 Timer::Recovery(cluster) => self.review_permits(now, &cluster),
@@ -304,6 +320,8 @@ impl Broker {
                 Timer::Probation(conn) => self.probation_timeout(now, conn),
                 Timer::Request(conn, request) => self.request_timeout(now, conn, request),
                 Timer::Ticket(ticket) => self.ticket_timeout(now, ticket),
+                Timer::Started(ticket) => self.end_turn(ticket),
+                Timer::Review(conn, review) => self.run_review(now, conn, review),
                 Timer::Retry(ticket) => self.retry(now, ticket),
                 Timer::Lease(key) => self.lease_due(now, key.0, key.1),
                 Timer::Forget(key) => self.outputs.push_back(Output::Forget { cluster: key.0, node: key.1 }),
@@ -311,6 +329,8 @@ impl Broker {
                 Timer::Announcement(key) => self.announcement_due(now, &key.0, &key.1),
             }
         }
+
+        self.serve_turns(now);
     }
 
     /// When [`Broker::handle_timeout`] is next due.
@@ -366,6 +386,12 @@ impl Broker {
             self.unmute(conn);
         }
         self.outputs.push_back(Output::Send { conn, message });
+    }
+
+    fn report_limit(&mut self, conn: ConnId, limit: Limit) {
+        if let Some(node) = self.member(conn) {
+            self.outputs.push_back(Output::Event(Event::LimitReached { node, limit }));
+        }
     }
 
     fn random<const N: usize>(&mut self) -> [u8; N] {

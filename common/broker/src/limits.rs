@@ -36,6 +36,8 @@ pub struct Limits {
     pub probation: Duration,
     /// Connect requests of one presence at the same time.
     pub requests_per_presence: usize,
+    /// Pending connect requests of all members, beyond which each member is limited to a few.
+    pub requests: usize,
     /// How long a request waits until both sides have candidates.
     pub candidate_timeout: Duration,
     /// Time from the broker's start in which a request waits for a registered peer that is not back yet. Resumptions prolong it.
@@ -44,6 +46,14 @@ pub struct Limits {
     pub tickets_per_asker: usize,
     /// Running tickets for which others have asked, towards one node.
     pub tickets_per_target: usize,
+    /// Running tickets that one node has requested for the same peer.
+    pub tickets_per_pair: usize,
+    /// Connection attempts that one node starts at the same time. Further requests are queued.
+    pub starting_tickets: usize,
+    /// Reports about paths and relays that are stored for all members with many peers.
+    pub path_reports: usize,
+    /// Ephemeral nodes of one cluster whose access state is kept beyond their grace period.
+    pub departed_nodes: usize,
     /// How long a ticket is valid.
     pub ticket_lifetime: Duration,
     /// How long an expired ticket waits for a report. A node reports a relayed path when its own checks end, a round trip after the
@@ -87,11 +97,16 @@ impl Limits {
             dial_back_interval: Duration::from_secs(10),
             proof_review: Duration::from_secs(5 * 60),
             probation: Duration::from_millis(PROBATION_MS),
-            requests_per_presence: 64,
+            requests_per_presence: 16_384,
+            requests: 1 << 18,
             candidate_timeout: Duration::from_secs(5),
             return_timeout: Duration::from_secs(10),
-            tickets_per_asker: 64,
-            tickets_per_target: 256,
+            tickets_per_asker: 4_096,
+            tickets_per_target: 4_096,
+            tickets_per_pair: 64,
+            starting_tickets: 256,
+            path_reports: 1 << 21,
+            departed_nodes: 1_024,
             ticket_lifetime: Duration::from_secs(10),
             late_report_timeout: Duration::from_secs(2),
             announced_peers: 100,

@@ -11,36 +11,42 @@ use meetpoint_proto::wire::{Refusal, ServerMessage, TAKES_PERMITS, encode};
 use meetpoint_proto::{Code, NodeId};
 
 use crate::Broker;
-use crate::api::{ConnId, Output};
+use crate::api::{ConnId, Limit, Output};
 use crate::state::{Phase, Timer};
 
 /// Twice a full room with the longest descriptions.
 const MAX_BACKLOG_BYTES: usize = 8 << 20;
+/// The additional room for each peer, because all permits of a hub can change at once.
+const BACKLOG_BYTES_PER_PEER: usize = 1 << 10;
 
 impl Broker {
     pub(crate) fn send_permit(&mut self, now: Instant, conn: ConnId, peer: NodeId, permit: Permit) {
         if let Some(presence) = self.presence_mut(conn).filter(|presence| presence.revision >= TAKES_PERMITS)
         {
             let frame = encode(&ServerMessage::Permit { peer, permit: Box::new(permit) });
-            presence.backlog.get_or_insert_default().permits.insert(peer, frame.into());
+            presence.backlog.get_or_insert_default().set_permit(peer, frame.into());
             self.flush(now, conn);
         }
     }
 
     pub(crate) fn send_update(&mut self, now: Instant, conn: ConnId, frame: Arc<str>) {
         if let Some(presence) = self.presence_mut(conn) {
-            presence.backlog.get_or_insert_default().updates.push_back(frame);
+            presence.backlog.get_or_insert_default().push_update(frame);
             self.flush(now, conn);
         }
     }
 
     pub(crate) fn backlog_due(&mut self, now: Instant, conn: ConnId) {
-        let Some(backlog) = self.presence(conn).and_then(|presence| presence.backlog.as_ref()) else {
-            return;
-        };
-        let bytes: usize = backlog.permits.values().chain(&backlog.updates).map(|frame| frame.len()).sum();
-        if bytes > MAX_BACKLOG_BYTES {
-            self.close(now, conn, Refusal::new(Code::TooSlow));
+        let Some(presence) = self.presence(conn) else { return };
+        let max_bytes = MAX_BACKLOG_BYTES + BACKLOG_BYTES_PER_PEER * presence.access.watched.len();
+
+        if presence.backlog.as_ref().is_some_and(|backlog| backlog.bytes() > max_bytes) {
+            self.report_limit(conn, Limit::SendQueue);
+            self.close(
+                now,
+                conn,
+                Refusal::new(Code::TooSlow).detail("the server's `send_queue` limit was reached"),
+            );
         } else {
             self.flush(now, conn);
         }
@@ -54,13 +60,11 @@ impl Broker {
             return;
         };
         let Some(backlog) = &mut presence.backlog else { return };
-        while !backlog.permits.is_empty() || !backlog.updates.is_empty() {
+        while backlog.bytes() > 0 {
             if let Err(next) = backlog.window.take(now) {
                 return self.timers.set(Timer::Backlog(conn), Some(next));
             }
-            let permit = backlog.permits.pop_first().map(|(_, frame)| frame);
-            let frame = permit.or_else(|| backlog.updates.pop_front());
-            self.outputs.extend(frame.map(|frame| Output::SendFrame { conn, frame }));
+            self.outputs.extend(backlog.pop().map(|frame| Output::SendFrame { conn, frame }));
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::api::{ConnId, PairAttempt, TicketSide};
 
 /// Introductions that are kept for each pair: the first one and some that follow it.
 const MAX_ATTEMPTS_PER_PAIR: usize = 4;
-/// Pairs that are kept, the newest ones. Some 5 MB.
+/// Pairs that are kept, the newest ones.
 const MAX_PAIRS: usize = 4_096;
 /// Age up to which introductions are shown. Networks change.
 const MAX_ATTEMPT_AGE: Duration = Duration::from_secs(60 * 60);
@@ -68,6 +68,7 @@ impl Pairs {
     fn began(&mut self, now: Instant, cluster: &ClusterName, ticket: TicketId, sides: [Side; 2]) {
         let record = self.touch(now, key(cluster, sides[0].node, sides[1].node));
         record.attempts.truncate(MAX_ATTEMPTS_PER_PAIR - 1);
+        record.attempts.reserve_exact(1);
         record.attempts.push_front(Attempt { ticket, at: now, sides, reported: [None; 2], over: false });
     }
 

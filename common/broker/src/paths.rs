@@ -2,7 +2,7 @@
 //!
 //! A member reports its path to a peer after each introduction, and again when it stops using the
 //! path. Changes in between are not reported, so the graph can be out of date until the next
-//! introduction. A report is discarded when either node's session ends.
+//! introduction. A report is no longer shown once either node's session has ended.
 //!
 //! The reports are purely informational.
 
@@ -13,8 +13,8 @@ use meetpoint_proto::wire::TicketOutcome;
 use meetpoint_proto::{ClusterName, NodeId, TicketId};
 
 use crate::Broker;
-use crate::api::{ConnId, Event, Output, PathView};
-use crate::state::PathReport;
+use crate::api::{ConnId, Event, Limit, Output, PathView};
+use crate::state::{PathReport, Phase};
 
 impl Broker {
     /// One side of a ticket says how the two are connected.
@@ -31,6 +31,7 @@ impl Broker {
         let report = PathReport { at: now, ticket, outcome, rtt };
         let mut is_news = false;
         for (conn, peer) in both.into_iter().zip([b, a]) {
+            self.make_room_for_reports(now, conn);
             let Some(presence) = self.presence_mut(conn) else { return };
             is_news |= presence.paths.note(peer, report);
         }
@@ -38,6 +39,24 @@ impl Broker {
         if is_news {
             let event = Event::Path { cluster, path: report.view(now, a, b) };
             self.outputs.push_back(Output::Event(event));
+        }
+    }
+
+    /// Makes room for one more peer in a member's tables of paths and relayed pairs.
+    pub(crate) fn make_room_for_reports(&mut self, now: Instant, conn: ConnId) {
+        let Some(Phase::Member(presence)) = self.conns.get_mut(&conn).map(|state| &mut state.phase) else {
+            return;
+        };
+        let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
+
+        let is_needed = |peer: &NodeId| cluster.may_be_online(now, peer);
+        let budget = &mut self.report_budget;
+        let relays = &mut presence.relay_choice;
+        let has_all_pairs = relays.allowance.make_room(&mut relays.pairs, budget, is_needed);
+        let has_all_paths = presence.path_allowance.make_room(&mut presence.paths.0, budget, is_needed);
+
+        if !has_all_pairs || !has_all_paths {
+            self.report_limit(conn, Limit::PathReports);
         }
     }
 

@@ -14,11 +14,11 @@ use meetpoint_proto::wire::{PEERS_PER_MESSAGE, Refusal};
 use meetpoint_proto::{ClusterName, Code, NodeId, TicketId};
 
 use crate::Broker;
-use crate::api::{ConnId, Output};
+use crate::api::{ConnId, Limit, Output};
 use crate::state::{Cluster, Presence, Timer, Watch};
 
-/// The most peers that one member watches.
-const MAX_WATCHED: usize = 16_384;
+/// The most peers that one member watches, including those that left during the last minute.
+const MAX_WATCHED: usize = 65_536;
 /// The watches of a cluster, about 200 bytes each. Those that nodes merely claim may use half.
 const MAX_WATCHES: usize = 1 << 20;
 /// The watches that a member gets even beyond the cluster's limit.
@@ -64,7 +64,7 @@ impl Broker {
         self.may_have_peers(conn);
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
         if let Some(backlog) = &mut presence.backlog {
-            backlog.permits.remove(&peer);
+            backlog.remove_permit(&peer);
         }
         if permit.is_some() || cluster.can_watch(presence, &peer, MAX_WATCHES) {
             let watch =
@@ -96,6 +96,7 @@ impl Broker {
                 }
                 self.review_permit(now, conn, peer, false);
             } else {
+                self.report_limit(conn, Limit::Permits);
                 self.deny(now, conn, peer);
             }
         }

@@ -15,10 +15,8 @@ use meetpoint_proto::{NodeId, TicketId};
 
 use crate::Broker;
 use crate::api::ConnId;
-use crate::state::RelayedPair;
+use crate::state::{RelayedPair, Review};
 
-/// The relayed pairs of one member: as many as a node has peers.
-const MAX_PAIRS: usize = 1_024;
 /// The gain for which a pair moves, besides a third of its round trip.
 const MIN_GAIN_US: u64 = 10_000;
 /// Stands for a round trip that a node could not measure, and bounds the others.
@@ -47,7 +45,9 @@ impl Broker {
             presence.relay_choice.rtts.shrink_to_fit();
         }
         self.send_relay_list(conn);
-        self.review_relays(now, conn);
+
+        let pairs = self.presence(conn).map_or(0, |presence| presence.relay_choice.pairs.len());
+        self.plan_review(now, conn, Review::Relays, pairs);
     }
 
     pub(crate) fn pair_relayed(
@@ -58,10 +58,11 @@ impl Broker {
         relays: &[IpAddr],
         failed: &[IpAddr],
     ) {
+        self.make_room_for_reports(now, conn);
         let Some(presence) = self.presence_mut(conn) else { return };
         let pairs = &mut presence.relay_choice.pairs;
         pairs.remove(&peer);
-        if relays.is_empty() || pairs.len() >= MAX_PAIRS {
+        if relays.is_empty() {
             return;
         }
         let relays = relays.iter().copied().take(RELAYS_PER_PAIR).collect();

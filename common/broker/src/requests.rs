@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::{Refusal, ServerMessage};
-use meetpoint_proto::{Code, EffectiveNetwork, NodeId};
+use meetpoint_proto::{ClusterName, Code, EffectiveNetwork, NodeId};
 
-use crate::api::{ConnId, Output};
+use crate::api::{ConnId, Limit, Output};
 use crate::introduce::Cause;
 use crate::state::{Presence, Request, Timer};
 use crate::{Broker, millis};
@@ -24,6 +24,8 @@ use crate::{Broker, millis};
 /// The maximum length of a peer's name or ID in a request. IDs are 52 characters long, and names
 /// are at most 63.
 const MAX_PEER_LEN: usize = 64;
+/// The number of requests that a member may have pending even if the shared limit is reached.
+const RESERVED_REQUESTS: usize = 64;
 /// The number of round trips it takes a node without UDP to create a relay allocation over a
 /// proxied WebSocket.
 const ALLOCATION_ROUND_TRIPS: u32 = 10;
@@ -36,22 +38,29 @@ enum ResolveError {
     NoCandidates,
     /// The request must be rejected with this error code.
     Rejected(Code),
+    /// The node on this connection has reached a limit.
+    Limited(ConnId, Limit),
 }
 
 impl Broker {
     /// Handles a member's `connect` message.
     pub(crate) fn connect(&mut self, now: Instant, conn: ConnId, request: u32, params: Request) {
-        let max_requests = self.limits.requests_per_presence;
+        // A request replaces an earlier one with the same number.
+        self.remove_request(conn, request);
+
+        let has_budget = self.request_count < self.limits.requests;
+        let max_requests = if has_budget { self.limits.requests_per_presence } else { RESERVED_REQUESTS };
         let Some(presence) = self.presence_mut(conn) else { return };
 
         if params.peer.len() > MAX_PEER_LEN {
             return self.fail_request(conn, request, Code::UnknownPeer);
         }
         if presence.requests.len() >= max_requests {
-            return self.fail_request(conn, request, Code::TooManyIntroductions);
+            return self.reject_at_limit(conn, request, conn, Limit::ConnectRequests);
         }
 
         presence.requests.insert(request, params);
+        self.request_count += 1;
         self.try_introduce(now, conn, request);
     }
 
@@ -60,15 +69,22 @@ impl Broker {
         self.remove_request(conn, request);
     }
 
-    /// Introduces the two nodes if possible. Otherwise, parks or rejects the request.
-    fn try_introduce(&mut self, now: Instant, conn: ConnId, request: u32) {
-        let Some(presence) = self.presence(conn) else { return };
-        let Some(pending) = presence.requests.get(&request) else { return };
+    pub(crate) fn request(&self, conn: ConnId, request: u32) -> Option<&Request> {
+        self.presence(conn)?.requests.get(&request)
+    }
+
+    /// Introduces the two nodes if possible. Otherwise, queues, parks or rejects the request.
+    pub(crate) fn try_introduce(&mut self, now: Instant, conn: ConnId, request: u32) {
+        let Some(pending @ Request { place: None, .. }) = self.request(conn, request) else { return };
         let peer = pending.peer.clone();
         let wait = pending.wait;
 
         match self.resolve_target(now, conn, &peer) {
             Ok(target) => {
+                if self.wait_for_turn(conn, request, target) {
+                    return;
+                }
+
                 self.remove_request(conn, request);
                 self.introduce(now, conn, target, Cause::Request(request));
             }
@@ -78,6 +94,7 @@ impl Broker {
             }
             Err(ResolveError::Unavailable) => self.search_registry(conn, request, peer),
             Err(ResolveError::Rejected(code)) => self.fail_request(conn, request, code),
+            Err(ResolveError::Limited(full, limit)) => self.reject_at_limit(conn, request, full, limit),
             Err(ResolveError::NoCandidates) => {
                 if let Some(target) = self.cluster_of(conn).and_then(|cluster| cluster.find(&peer)) {
                     self.wake(now, target);
@@ -119,10 +136,14 @@ impl Broker {
             return Err(ResolveError::Unavailable);
         }
 
-        let has_watches =
-            cluster.has_watch_for(requester, target) && cluster.has_watch_for(target, requester);
-        if !has_watches || !self.has_ticket_capacity(requester, target) {
-            return Err(ResolveError::Rejected(Code::TooManyIntroductions));
+        if !cluster.has_watch_for(requester, target) {
+            return Err(ResolveError::Limited(conn, Limit::Permits));
+        }
+        if !cluster.has_watch_for(target, requester) {
+            return Err(ResolveError::Limited(target_conn, Limit::Permits));
+        }
+        if !self.has_ticket_capacity(requester, target) {
+            return Err(ResolveError::Limited(conn, Limit::ConnectionAttempts));
         }
 
         let effective = cluster.config.effective;
@@ -205,7 +226,8 @@ impl Broker {
 
     /// Rejects a request after the registry lookup has found the peer to be unknown or offline.
     pub(crate) fn reject_absent_peer(&mut self, conn: ConnId, request: u32, refusal: Refusal) {
-        if !self.remove_request(conn, request) {
+        // If the request is queued, the peer has joined during the lookup.
+        if self.is_queued(conn, request) || !self.remove_request(conn, request) {
             return;
         }
 
@@ -227,10 +249,10 @@ impl Broker {
     /// Handles the timeout of a request that was waiting for candidates or for its peer to
     /// reconnect.
     pub(crate) fn request_timeout(&mut self, now: Instant, conn: ConnId, request: u32) {
-        let pending = self.presence(conn).and_then(|presence| presence.requests.get(&request));
-        let Some(Request { peer, wait }) = pending else { return };
+        let Some(Request { peer, wait, place: None, .. }) = self.request(conn, request) else { return };
 
         match self.resolve_target(now, conn, peer) {
+            Ok(_) | Err(ResolveError::Limited(..)) => self.try_introduce(now, conn, request),
             Err(ResolveError::Unavailable) if !wait => {
                 let code = self.unavailable_code(conn, peer);
                 self.fail_request(conn, request, code);
@@ -305,12 +327,17 @@ impl Broker {
 
     /// Rejects a request with the default error for `code`.
     fn fail_request(&mut self, conn: ConnId, request: u32, code: Code) {
-        let mut refusal = Refusal::new(code);
-        if code == Code::TooManyIntroductions {
-            // After one ticket lifetime, all currently active tickets will have expired.
-            refusal = refusal.retry_after_ms(millis(self.limits.ticket_lifetime));
-        }
+        self.reject_request(conn, request, Refusal::new(code));
+    }
 
+    /// Rejects a request because the node at `full` has reached a limit.
+    fn reject_at_limit(&mut self, conn: ConnId, request: u32, full: ConnId, limit: Limit) {
+        // After one ticket lifetime, all currently active tickets will have expired.
+        let refusal = Refusal::new(Code::TooManyIntroductions)
+            .detail(format_args!("the server's `{}` limit was reached", limit.as_str()))
+            .retry_after_ms(millis(self.limits.ticket_lifetime));
+
+        self.report_limit(full, limit);
         self.reject_request(conn, request, refusal);
     }
 
@@ -322,26 +349,30 @@ impl Broker {
 
     /// Removes a request and cancels its timer. Returns `false` if the request does not exist.
     fn remove_request(&mut self, conn: ConnId, request: u32) -> bool {
-        self.timers.set(Timer::Request(conn, request), None);
-
         let Some(presence) = self.presence_mut(conn) else { return false };
-        let Some(Request { peer, .. }) = presence.requests.remove(&request) else { return false };
+        let Some(pending) = presence.requests.remove(&request) else { return false };
 
         let cluster = presence.cluster.clone();
-        if let Some(cluster) = self.clusters.get_mut(&cluster) {
-            cluster.stop_waiting(&peer, (conn, request));
-        }
-
+        self.release_request(&cluster, conn, request, &pending);
         true
     }
 
-    /// Retries the requests that are waiting for a member, after it has joined or its candidates
-    /// have changed.
-    pub(crate) fn retry_waiting_for(&mut self, now: Instant, conn: ConnId) {
-        let Some(presence) = self.presence(conn) else { return };
+    /// Removes all references to a request that is no longer pending.
+    pub(crate) fn release_request(
+        &mut self,
+        cluster: &ClusterName,
+        conn: ConnId,
+        request: u32,
+        pending: &Request,
+    ) {
+        self.request_count = self.request_count.saturating_sub(1);
+        self.timers.set(Timer::Request(conn, request), None);
 
-        for (requester, request) in self.waiting_for(presence) {
-            self.try_introduce(now, requester, request);
+        if let Some(place) = pending.place {
+            self.turns.queued.remove(&(place, conn, request));
+        }
+        if let Some(cluster) = self.clusters.get_mut(cluster) {
+            cluster.stop_waiting(&pending.peer, (conn, request));
         }
     }
 
@@ -355,18 +386,8 @@ impl Broker {
     }
 
     /// Returns the parked requests that refer to a member by name or by ID.
-    fn waiting_for(&self, presence: &Presence) -> Vec<(ConnId, u32)> {
+    pub(crate) fn waiting_for(&self, presence: &Presence) -> Vec<(ConnId, u32)> {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return Vec::new() };
-        cluster.waiting_for([presence.name.as_str(), &presence.node.to_string()])
-    }
-
-    /// Retries a member's own requests, for example after its candidates have changed.
-    pub(crate) fn retry_own_requests(&mut self, now: Instant, conn: ConnId) {
-        let Some(presence) = self.presence(conn) else { return };
-        let requests: Vec<u32> = presence.requests.keys().copied().collect();
-
-        for request in requests {
-            self.try_introduce(now, conn, request);
-        }
+        cluster.waiting_for(presence).flatten().copied().collect()
     }
 }

@@ -1,6 +1,7 @@
 //! The internal state of the broker: connections, members, clusters and tickets.
 
 mod access;
+mod allowance;
 mod announced;
 mod backlog;
 mod class_counts;
@@ -39,7 +40,7 @@ pub(crate) use directory::{DirectoryEntry, DirectoryVersion};
 pub(crate) use leases::{Expiry, Turn};
 pub(crate) use paths::PathReport;
 pub(crate) use presence::{
-    DialBackRun, Mapping, Observation, Presence, Probation, Proof, RelayAllocation, Request,
+    DialBackRun, Mapping, Observation, Place, Presence, Probation, Proof, RelayAllocation, Request,
 };
 pub(crate) use relays::RelayedPair;
 pub(crate) use reports::Report;
@@ -147,8 +148,18 @@ pub(crate) struct Ticket {
     pub(crate) moved: Option<NodeId>,
     /// Whether the target waits for the requester's checks.
     pub(crate) is_target_passive: bool,
+    /// Whether the ticket still counts toward the pace of both nodes.
+    pub(crate) is_starting: bool,
     /// When the attempt began, or `None` if it must not be retried with another strategy.
     pub(crate) retry_from: Option<Instant>,
+}
+
+/// The entries that are reevaluated after a member has changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Review {
+    OwnRequests,
+    WaitingRequests,
+    Relays,
 }
 
 /// The broker's deadlines. Large variants are boxed, because each member has several timers.
@@ -169,6 +180,9 @@ pub(crate) enum Timer {
     Probation(ConnId),
     Request(ConnId, u32),
     Ticket(TicketId),
+    /// A ticket stops delaying further introductions.
+    Started(TicketId),
+    Review(ConnId, Review),
     /// A ticket should have led to a direct path by now.
     Retry(TicketId),
     /// More permits and room updates may be sent.

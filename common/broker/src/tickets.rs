@@ -128,6 +128,7 @@ impl Broker {
     pub(crate) fn has_ticket_capacity(&self, requester: &Presence, target: &Presence) -> bool {
         requester.requested.len() < self.limits.tickets_per_asker
             && target.targeted.len() < self.limits.tickets_per_target
+            && requester.requested.intersection(&target.targeted).count() < self.limits.tickets_per_pair
     }
 
     /// Handles one node's report of a ticket's outcome.
@@ -205,6 +206,7 @@ impl Broker {
 
     /// Removes an active ticket, so that it no longer counts toward either node's limit.
     fn remove_active_ticket(&mut self, ticket: TicketId) -> Option<Ticket> {
+        self.end_turn(ticket);
         let record = self.tickets.remove(&ticket)?;
         self.timers.set(Timer::Retry(ticket), None);
 

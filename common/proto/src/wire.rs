@@ -79,7 +79,11 @@ pub const PROTOCOL_VERSION: u16 = 1;
 ///
 /// Since revision 7 a node assumes that an unproven mapping is endpoint-independent, and a server
 /// supports [`ClientMessage::DialBackInconclusive`].
-pub const REVISION: u16 = 7;
+///
+/// Since revision 8 a node accepts more than 256 concurrent tickets.
+pub const REVISION: u16 = 8;
+/// The first revision whose limit on concurrent tickets grows with the maximum number of peers.
+pub const TAKES_MANY_TICKETS: u16 = 8;
 /// The first revision that supports NAT traversal and classification with one server address.
 pub const TAKES_ONE_ADDRESS: u16 = 7;
 /// The first revision that supports pages and the member relay.

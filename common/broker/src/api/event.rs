@@ -8,7 +8,7 @@ use meetpoint_proto::{
     ClusterName, Code, Evidence, NatBehavior, NetworkClass, NodeId, NodeName, PresenceId, TicketId,
 };
 
-use super::{PathView, RoomChange};
+use super::{Limit, PathView, RoomChange};
 
 /// An event of the broker.
 #[derive(Debug, Clone, PartialEq)]
@@ -116,6 +116,13 @@ pub enum Event {
         cluster: ClusterName,
         /// Both members, the lower id first.
         nodes: [NodeId; 2],
+    },
+    /// A member has reached a limit.
+    LimitReached {
+        /// The member.
+        node: NodeId,
+        /// The limit.
+        limit: Limit,
     },
     /// A ticket has ended.
     TicketEnded {

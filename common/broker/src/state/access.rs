@@ -3,7 +3,7 @@
 //! This covers the attributes, passes (JWTs) and rooms of both online and offline nodes. It also
 //! records which members must be notified when a node's permissions change.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -138,6 +138,9 @@ pub(crate) struct AbsentNode {
     pub(crate) instance: Option<InstanceId>,
     /// The grace period has ended.
     pub(crate) is_overdue: bool,
+    pub(crate) is_ephemeral: bool,
+    /// The node has left or exited, as opposed to losing its connection.
+    pub(crate) has_exited: bool,
 }
 
 /// The access state of a cluster.
@@ -151,6 +154,8 @@ pub(crate) struct ClusterAccess {
     pub(crate) absent: BTreeMap<NodeId, AbsentNode>,
     /// Orders the absent nodes by age.
     pub(crate) absent_since: Timers<NodeId>,
+    /// The ephemeral nodes whose grace period has ended, oldest first.
+    pub(crate) departed: VecDeque<NodeId>,
     owners: Groups,
     pub(crate) tags: Groups,
     /// The members of each room, with their encoded descriptions.

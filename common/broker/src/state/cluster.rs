@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::name::folded_name;
@@ -12,6 +13,7 @@ use super::announced::Announced;
 use super::directory::DirectoryVersions;
 use super::leases::Leases;
 use super::names::Names;
+use super::presence::Presence;
 use super::refused::RefusedNodes;
 use super::removals::Removals;
 use super::reports::LostMembers;
@@ -114,14 +116,20 @@ impl Cluster {
         }
     }
 
+    /// Returns whether a node is online, or may still return after a restart or a leader change.
+    pub(crate) fn may_be_online(&self, now: Instant, node: &NodeId) -> bool {
+        self.members.contains_key(node) || self.access.is_recovering(now)
+    }
+
     /// Lets a connect request wait for this peer.
     pub(crate) fn wait_for(&mut self, peer: &str, waiter: (ConnId, u32)) {
         self.waiting.entry(folded_name(peer)).or_default().insert(waiter);
     }
 
-    /// The connect requests that wait for one of these names and ids.
-    pub(crate) fn waiting_for(&self, peer: [&str; 2]) -> Vec<(ConnId, u32)> {
-        peer.iter().filter_map(|peer| self.waiting.get(&folded_name(peer))).flatten().copied().collect()
+    /// Returns the connect requests that wait for a member's name, and those that wait for its ID.
+    pub(crate) fn waiting_for(&self, member: &Presence) -> impl Iterator<Item = &BTreeSet<(ConnId, u32)>> {
+        let keys = [member.name.as_str(), &member.node.to_string()].map(folded_name);
+        keys.into_iter().filter_map(|key| self.waiting.get(&key))
     }
 
     pub(crate) fn stop_waiting(&mut self, peer: &str, waiter: (ConnId, u32)) {

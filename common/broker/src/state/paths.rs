@@ -8,9 +8,6 @@ use meetpoint_proto::{NodeId, TicketId};
 
 use crate::api::PathView;
 
-/// Peers for which a presence keeps a report: more than a node usually has connections to. Some 30 KB.
-const MAX_PATHS: usize = 256;
-
 /// The reports on the paths of one presence, by peer. Both presences of a pair have the report.
 #[derive(Debug, Default)]
 pub(crate) struct PathReports(pub(crate) BTreeMap<NodeId, PathReport>);
@@ -46,12 +43,6 @@ impl PathReports {
         if self.0.get(&peer).is_some_and(|known| !known.yields_to(&report)) {
             return false;
         }
-        if self.0.len() >= MAX_PATHS
-            && !self.0.contains_key(&peer)
-            && let Some(oldest) = self.0.iter().min_by_key(|(_, known)| known.at).map(|(peer, _)| *peer)
-        {
-            self.0.remove(&oldest);
-        }
         self.0.insert(peer, report);
         true
     }
@@ -75,7 +66,7 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "a test starts its own clock")]
-    fn path_reports_are_bounded_and_the_better_outcome_counts() {
+    fn the_better_outcome_counts() {
         let start = Instant::now();
         let node = |number: usize| {
             let mut bytes = [0; 32];
@@ -94,10 +85,5 @@ mod tests {
         assert!(!paths.note(node(0), report(1, 1, TicketOutcome::Failed)), "the other side has a path");
         assert!(paths.note(node(0), report(2, 2, TicketOutcome::Failed)), "a later introduction counts");
         assert!(paths.note(node(0), report(3, 2, TicketOutcome::Relayed)));
-        for number in 1..MAX_PATHS + 10 {
-            assert!(paths.note(node(number), report(number as u64 + 3, 1, direct)));
-        }
-        assert_eq!(paths.0.len(), MAX_PATHS);
-        assert!(!paths.0.contains_key(&node(0)) && paths.0.contains_key(&node(MAX_PATHS)));
     }
 }

@@ -14,6 +14,7 @@ use meetpoint_proto::{
 };
 
 use super::access::MemberAccess;
+use super::allowance::Allowance;
 use super::backlog::Backlog;
 use super::paths::PathReports;
 use super::relays::MemberRelays;
@@ -111,9 +112,12 @@ pub(crate) struct Presence {
     pub(crate) lease_requests: BTreeMap<u32, LeaseName>,
     pub(crate) requested: BTreeSet<TicketId>,
     pub(crate) targeted: BTreeSet<TicketId>,
+    /// The number of tickets in `requested` and `targeted` that are starting.
+    pub(crate) starting: usize,
     pub(crate) access: MemberAccess,
     pub(crate) backlog: Option<Box<Backlog>>,
     pub(crate) paths: PathReports,
+    pub(crate) path_allowance: Allowance,
     /// The node's report on the other members, if it runs the cluster layer.
     pub(crate) report: Option<Arc<Report>>,
     /// The services that the node offers to others, as it reports them.
@@ -183,6 +187,17 @@ pub(crate) struct Request {
     /// The peer's name or id, as the node wrote it.
     pub(crate) peer: String,
     pub(crate) wait: bool,
+    /// Set while the request is queued.
+    pub(crate) place: Option<Place>,
+    /// Whether the request has ever been queued.
+    pub(crate) has_waited: bool,
+}
+
+/// A position in the queue of a busy node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Place {
+    pub(crate) busy: ConnId,
+    pub(crate) position: u64,
 }
 
 impl Presence {
@@ -249,9 +264,11 @@ impl Presence {
             lease_requests: BTreeMap::new(),
             requested: BTreeSet::new(),
             targeted: BTreeSet::new(),
+            starting: 0,
             access: MemberAccess::default(),
             backlog: None,
             paths: PathReports::default(),
+            path_allowance: Allowance::default(),
             report: None,
             offers: Arc::default(),
         }

@@ -6,11 +6,14 @@ use std::net::IpAddr;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::wire::RelayRtt;
 
+use super::allowance::Allowance;
+
 /// What a member has reported about relays, and was told.
 #[derive(Debug, Default)]
 pub(crate) struct MemberRelays {
     pub(crate) rtts: Vec<RelayRtt>,
     pub(crate) pairs: BTreeMap<NodeId, RelayedPair>,
+    pub(crate) allowance: Allowance,
     pub(crate) told_servers: Vec<IpAddr>,
     pub(crate) told_closed: Vec<IpAddr>,
 }

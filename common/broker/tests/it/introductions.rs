@@ -286,15 +286,15 @@ fn tickets_and_requests_are_capped() {
     for request in 0..100 {
         rig.say(a, ClientMessage::Connect { request, peer: "node-2".into(), wait: false, traceparent: None });
     }
-    assert_eq!(rig.introductions(b).len(), Limits::default().tickets_per_asker);
+    assert_eq!(rig.introductions(b).len(), Limits::default().tickets_per_pair);
     assert_eq!(rig.connect_failure(a), Some(Code::TooManyIntroductions));
     rig.pass(Limits::default().ticket_lifetime);
     rig.pass(Limits::default().late_report_timeout);
     let ended = rig.log.iter().filter(|o| matches!(o, Output::Event(Event::TicketEnded { .. }))).count();
-    assert_eq!(ended, Limits::default().tickets_per_asker);
+    assert_eq!(ended, Limits::default().tickets_per_pair);
 
     let (mut rig, a, _) = two_behind_nats();
-    for request in 0..100 {
+    for request in (0..).take(Limits::default().requests_per_presence + 1) {
         rig.say(a, ClientMessage::Connect { request, peer: "nobody".into(), wait: true, traceparent: None });
     }
     assert_eq!(rig.connect_failure(a), Some(Code::TooManyIntroductions));

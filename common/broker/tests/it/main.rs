@@ -6,6 +6,7 @@ mod broker;
 mod claims;
 mod contention;
 mod early_join;
+mod hubs;
 mod introducer;
 mod introductions;
 mod judge;

@@ -148,7 +148,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "candidates",
             "directory introduce judge passes",
             "absence access announcements clusters connection contention declines discovery dormancy guest handshake leases listings liveness membership observations pairs paths \
-             pacing permits refused relay_choice relayed removals reports requests resumption retries returns rooms round_trips sites suspicions tickets views wall witnesses",
+             pacing permits refused relay_choice relayed removals reports requests resumption retries returns reviews rooms round_trips sites suspicions tickets turns views wall witnesses",
             "introducer",
         ],
     ),

@@ -1,0 +1,110 @@
+//! Paces the introductions of a node that has many peers.
+//!
+//! A ticket is *starting* until it succeeds or [`START_TIME`] has elapsed. A node with too many
+//! starting tickets is *busy*, and connect requests from or to it wait in its queue. The pace
+//! therefore follows the speed at which the node finds direct paths. The queue also advances if all
+//! attempts fail or are relayed, so it needs no timeout.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::TicketId;
+use meetpoint_proto::wire::TAKES_MANY_TICKETS;
+
+use crate::Broker;
+use crate::api::{ConnId, Limit};
+use crate::state::{Place, Timer};
+
+/// The time in which a node does most of the work of a connection attempt.
+const START_TIME: Duration = Duration::from_secs(1);
+/// Older nodes ignore introductions while they have this many tickets.
+const OLDER_MAX_TICKETS: usize = 256;
+
+/// The queues of all busy nodes.
+#[derive(Debug, Default)]
+pub(crate) struct Turns {
+    /// The place, requester and number of each queued request.
+    pub(crate) queued: BTreeSet<(Place, ConnId, u32)>,
+    /// The nodes that may have stopped being busy during the current input.
+    pub(crate) freed: Vec<ConnId>,
+    last_position: u64,
+}
+
+impl Broker {
+    /// Counts a new ticket as starting.
+    pub(crate) fn begin_turn(&mut self, now: Instant, ticket: TicketId, conns: [ConnId; 2]) {
+        self.timers.set(Timer::Started(ticket), Some(now + START_TIME));
+        for conn in conns {
+            if let Some(presence) = self.presence_mut(conn) {
+                presence.starting += 1;
+            }
+        }
+    }
+
+    /// Stops counting an active ticket as starting.
+    pub(crate) fn end_turn(&mut self, ticket: TicketId) {
+        let Some(record) = self.tickets.get_mut(&ticket) else { return };
+        let was_starting = std::mem::take(&mut record.is_starting);
+        self.timers.set(Timer::Started(ticket), None);
+
+        for conn in [record.asker, record.target] {
+            self.turns.freed.push(conn);
+            if let Some(presence) = self.presence_mut(conn) {
+                presence.starting = presence.starting.saturating_sub(usize::from(was_starting));
+            }
+        }
+    }
+
+    /// Queues a request if one of its nodes is busy. Returns `false` if it can proceed.
+    pub(crate) fn wait_for_turn(&mut self, conn: ConnId, request: u32, target: ConnId) -> bool {
+        // A request only waits for its requester once, so that it cannot alternate between queues.
+        let is_new = self.request(conn, request).is_some_and(|pending| !pending.has_waited);
+        let busy = if is_new && self.is_busy(conn) { conn } else { target };
+        if !self.is_busy(busy) {
+            return false;
+        }
+
+        self.turns.last_position += 1;
+        let place = Place { busy, position: self.turns.last_position };
+        let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return false };
+        let Some(pending) = presence.requests.get_mut(&request) else { return false };
+        pending.place = Some(place);
+        pending.has_waited = true;
+        cluster.stop_waiting(&pending.peer, (conn, request));
+
+        self.timers.set(Timer::Request(conn, request), None);
+        self.turns.queued.insert((place, conn, request));
+        self.report_limit(busy, Limit::IntroductionPace);
+        true
+    }
+
+    /// Advances the queues of the nodes that are no longer busy or have disconnected.
+    pub(crate) fn serve_turns(&mut self, now: Instant) {
+        while let Some(busy) = self.turns.freed.pop() {
+            let first = (Place { busy, position: 0 }, ConnId(0), 0);
+            while let Some(&(place, conn, request)) = self.turns.queued.range(first..).next()
+                && place.busy == busy
+                && !self.is_busy(busy)
+            {
+                self.turns.queued.remove(&(place, conn, request));
+                if let Some(pending) = self.presence_mut(conn).and_then(|own| own.requests.get_mut(&request))
+                {
+                    pending.place = None;
+                }
+                self.try_introduce(now, conn, request);
+            }
+        }
+    }
+
+    pub(crate) fn is_queued(&self, conn: ConnId, request: u32) -> bool {
+        self.request(conn, request).is_some_and(|pending| pending.place.is_some())
+    }
+
+    fn is_busy(&self, conn: ConnId) -> bool {
+        let Some(presence) = self.presence(conn) else { return false };
+        let running = presence.requested.len() + presence.targeted.len();
+
+        presence.starting >= self.limits.starting_tickets
+            || (presence.revision < TAKES_MANY_TICKETS && running >= OLDER_MAX_TICKETS)
+    }
+}
