@@ -24,7 +24,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_broker::{Broker, ConnId, Disconnect, Input, Output, RelayAccess};
+use meetpoint_broker::{Broker, ConnId, Disconnect, Input, Limit, Output, RelayAccess};
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, NodeId};
@@ -41,7 +41,7 @@ use crate::seeds::sites::Sites;
 use crate::service::broker_channel::{BrokerEnd, Linked, Outbox, Outgoing, Request};
 use crate::service::{CERTIFICATE_LIFETIME_S, Service, ServiceError};
 use crate::telemetry::metrics::instruments::Meetings;
-use crate::types::limits::{Key, Verdict};
+use crate::types::limits::Verdict;
 use crate::util::clock::{self, UnixMs, WALL_INTERVAL, millis};
 
 pub(crate) use events::{elapsed_ms, path_word};
@@ -112,6 +112,8 @@ pub(crate) struct BrokerTask {
     audited_rejections: TokenBucket,
     /// Rate limits log messages about cluster secret mismatches.
     secret_mismatch_logs: TokenBucket,
+    /// Rate limits the warnings about each limit.
+    limit_logs: BTreeMap<Limit, TokenBucket>,
     limiters: Limiters,
     lookups: Lookups,
     meetings: Meetings,
@@ -147,6 +149,7 @@ impl BrokerTask {
             joining: BTreeMap::new(),
             audited_rejections: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
             secret_mismatch_logs: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
+            limit_logs: BTreeMap::new(),
             limiters: Limiters::new(access),
             lookups: Lookups::default(),
             meetings: Meetings::default(),
@@ -256,6 +259,7 @@ impl BrokerTask {
                 self.connections.remove(&conn);
                 Input::Closed { conn, cause }
             }
+            Request::Throttled(conn) => return self.member_reached(conn, Limit::MessageRate),
             Request::SecretDiffers { source } => return self.secret_differs(source),
             Request::BadToken { cluster, node, source, fault } => {
                 self.right_refused(node, source, &cluster, &ServiceError::BadToken(fault));
@@ -350,14 +354,18 @@ impl BrokerTask {
     /// Applies the rate limit for introductions, and returns the error to send if the node has
     /// exceeded it. Requests are counted per node key, so reconnecting does not reset the limit.
     fn limit_introductions(&mut self, conn: ConnId, message: &ClientMessage) -> Option<ServerMessage> {
-        let ClientMessage::Connect { request, .. } = message else { return None };
+        let ClientMessage::Connect { request, peer, .. } = message else { return None };
         let node = self.broker.member(conn)?;
 
-        match self.limiters.introductions.count(Instant::now(), Key::Node(node)) {
+        match self.limiters.count_introduction(Instant::now(), node, peer) {
             Verdict::Pass { .. } => None,
             Verdict::Refuse { wait } => {
+                self.limit_reached(Limit::IntroductionRate, node);
+
                 let wait_ms = millis(wait).max(1);
-                let refusal = Refusal::new(Code::RateLimited).retry_after_ms(wait_ms);
+                let refusal = Refusal::new(Code::RateLimited)
+                    .detail("too many connect requests; the operator can raise --limit-introductions")
+                    .retry_after_ms(wait_ms);
                 Some(ServerMessage::ConnectFailed { request: *request, refusal })
             }
         }
@@ -452,6 +460,7 @@ impl BrokerTask {
         if !outbound.outbox.push(output) {
             info!(conn = conn.0, "node is reading too slowly; closing connection");
             outbound.too_slow.cancel();
+            self.member_reached(conn, Limit::SendQueue);
             self.connections.remove(&conn);
             self.broker.handle(Instant::now(), Input::Closed { conn, cause: Disconnect::Unknown });
         }

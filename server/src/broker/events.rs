@@ -1,9 +1,11 @@
 //! Forwards broker events to the server log, the event hub and the audit log.
 
+use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use meetpoint_broker::{Event, RoomChange};
+use meetpoint_broker::{ConnId, Event, Limit, RoomChange};
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::rules::Found;
 use meetpoint_proto::wire::TicketOutcome;
 use meetpoint_proto::{ClusterName, Code, NodeId, PresenceId};
@@ -15,6 +17,9 @@ use crate::service::{Actor, ServiceError};
 use crate::telemetry::events::{self, Sender};
 use crate::types::token_fault::TokenFault;
 use crate::util::clock::UnixMs;
+
+/// The minimum interval between two warnings about the same limit.
+const LIMIT_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The word for the path that an introduction led to.
 pub(crate) const fn path_word(outcome: TicketOutcome) -> &'static str {
@@ -33,6 +38,15 @@ pub(crate) const fn elapsed_ms(outcome: TicketOutcome) -> Option<u32> {
     }
 }
 
+fn log_clock_jump(from_ms: u64, to_ms: u64) {
+    let by_s = i128::from(to_ms) / 1000 - i128::from(from_ms) / 1000;
+    warn!(
+        by_s,
+        "system clock jumped or the machine resumed from sleep; renewing all node certificates \
+         (existing join tokens may have expired)"
+    );
+}
+
 impl BrokerTask {
     pub(super) fn event(&mut self, event: Event) {
         let now = UnixMs::now();
@@ -45,14 +59,8 @@ impl BrokerTask {
                 self.publish(&cluster, Sender::Node(node), &announce);
             }
             Event::Room { cluster, change } => self.room_changed(&cluster, change),
-            Event::ClockSet { from_ms, to_ms } => {
-                let by_s = i128::from(to_ms) / 1000 - i128::from(from_ms) / 1000;
-                warn!(
-                    by_s,
-                    "system clock jumped or the machine resumed from sleep; renewing all node certificates \
-                     (existing join tokens may have expired)"
-                );
-            }
+            Event::ClockSet { from_ms, to_ms } => log_clock_jump(from_ms, to_ms),
+            Event::LimitReached { node, limit } => self.limit_reached(limit, node),
             Event::Left { presence, cluster, node, owner, graceful } => {
                 self.end_at_relays(&cluster, node, presence);
                 info!(%cluster, %node, graceful, "node left");
@@ -109,6 +117,23 @@ impl BrokerTask {
                 let direct_after_ms = direct_after.map(|after| after.as_secs_f64() * 1000.0);
                 info!(%cluster, %ticket, direct_after_ms, "introduction finished");
             }
+        }
+    }
+
+    /// Counts that a node has reached a limit, and logs it at a bounded rate.
+    pub(super) fn limit_reached(&mut self, limit: Limit, node: impl Display) {
+        self.meetings.limit_reached(limit);
+
+        let logs = self.limit_logs.entry(limit).or_insert_with(|| TokenBucket::new(1, LIMIT_LOG_INTERVAL));
+        if let Some(left_out) = logs.pass(Instant::now()) {
+            warn!(limit = limit.as_str(), %node, left_out, "node reached a server limit");
+        }
+    }
+
+    /// Like [`Self::limit_reached`], but ignores connections that have not joined.
+    pub(super) fn member_reached(&mut self, conn: ConnId, limit: Limit) {
+        if let Some(node) = self.broker.member(conn) {
+            self.limit_reached(limit, node);
         }
     }
 
@@ -204,5 +229,8 @@ impl BrokerTask {
         // Unauthenticated clients can cause these at will, so they are logged at debug level only.
         debug!(%source, %code, "join rejected");
         self.meetings.rejected(code);
+        if code == Code::SourceFull {
+            self.limit_reached(Limit::NodesPerSource, source);
+        }
     }
 }

@@ -4,16 +4,25 @@
 //! connections.
 
 use std::collections::VecDeque;
+use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
+use std::num::NonZeroU32;
 use std::time::Instant;
 
+use meetpoint_proto::NodeId;
 use meetpoint_proto::id::TokenId;
+use meetpoint_proto::name::folded_name;
 
 use crate::config::AccessLimits;
-use crate::types::limits::{Key, Limiter, Policy};
+use crate::types::limits::{Key, Limiter, Policy, Verdict};
 
 /// Unknown join tokens that are remembered.
 const MAX_UNKNOWN_TOKENS: usize = 256;
+/// The connect requests per window that a node may spend on any peers. After these, each peer may
+/// only receive a share, so that the allowance of a hub cannot be used to flood a single node.
+const UNSHARED_REQUESTS: u32 = 600;
+/// The number of shares in a node's allowance.
+const PEER_SHARES: u32 = 50;
 
 /// The rate limits of nodes on the control channel.
 pub(super) struct Limiters {
@@ -23,7 +32,10 @@ pub(super) struct Limiters {
     /// Joins from a source with too many failures, by node: members may still rejoin from there, at a limited rate.
     pub(super) returns: Limiter,
     /// Connect requests, by node.
-    pub(super) introductions: Limiter,
+    introductions: Limiter,
+    /// Connect requests, by node and peer. Most servers never need this table.
+    pairs: Option<Limiter>,
+    hasher: RandomState,
     /// Tokens that were shown lately and are not in the registry, the newest last.
     unknown_tokens: VecDeque<TokenId>,
 }
@@ -35,8 +47,25 @@ impl Limiters {
             failures: Limiter::new(limits.join_failures),
             returns: Limiter::new(limits.join_failures),
             introductions: Limiter::new(limits.introductions),
+            pairs: None,
+            hasher: RandomState::new(),
             unknown_tokens: VecDeque::new(),
         }
+    }
+
+    /// Counts a connect request.
+    pub(super) fn count_introduction(&mut self, now: Instant, node: NodeId, peer: &str) -> Verdict {
+        let [_, mut policy] = self.policies;
+        let max = policy.quota.max.get();
+        let verdict = self.introductions.count(now, Key::Node(node));
+        if !matches!(verdict, Verdict::Pass { remaining, .. } if max - remaining > UNSHARED_REQUESTS) {
+            return verdict;
+        }
+
+        let share = (max / PEER_SHARES).max(UNSHARED_REQUESTS);
+        policy.quota.max = NonZeroU32::new(share).unwrap_or(NonZeroU32::MIN);
+        let key = Key::Pair(self.hasher.hash_one((node, folded_name(peer))));
+        self.pairs.get_or_insert_with(|| Limiter::new(policy)).count(now, key)
     }
 
     /// Counts a failed join.
@@ -66,6 +95,7 @@ impl Limiters {
         }
         if introductions != limits.introductions {
             self.introductions = Limiter::new(limits.introductions);
+            self.pairs = None;
         }
         self.policies = [limits.join_failures, limits.introductions];
     }

@@ -5,20 +5,25 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use meetpoint_broker::{ConnId, Input};
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::wire::{ClientMessage, Refusal};
 use meetpoint_proto::{ClusterName, Code, NodeId};
 
 use super::BrokerTask;
 use super::registry::RegistryResponse;
-use crate::service::ServiceError;
+use crate::service::{Service, ServiceError};
 
 /// The peers in one query.
 const MAX_BATCH: usize = 1024;
 /// The look-ups that wait. Further peers count as offline.
 const MAX_WAITING: usize = 64 * MAX_BATCH;
+/// Suggesting a name reads thousands of rows, and all peers of an ephemeral hub may request it while
+/// it restarts. Errors beyond this rate therefore contain no suggestion.
+const SUGGESTION_BURST: u32 = 32;
+const SUGGESTION_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A peer to look up.
 pub(super) struct Lookup {
@@ -30,10 +35,17 @@ pub(super) struct Lookup {
 }
 
 /// The look-ups that wait for the next query.
-#[derive(Default)]
 pub(super) struct Lookups {
     waiting: VecDeque<Lookup>,
     is_querying: bool,
+    suggestions: TokenBucket,
+}
+
+impl Default for Lookups {
+    fn default() -> Self {
+        let suggestions = TokenBucket::new(SUGGESTION_BURST, SUGGESTION_INTERVAL);
+        Self { waiting: VecDeque::new(), is_querying: false, suggestions }
+    }
 }
 
 impl BrokerTask {
@@ -58,7 +70,7 @@ impl BrokerTask {
 
     /// Starts a query in the cluster of the oldest look-up, if there is one.
     fn query_waiting(&mut self) {
-        let Lookups { waiting, is_querying } = &mut self.lookups;
+        let Lookups { waiting, is_querying, .. } = &mut self.lookups;
         *is_querying = !waiting.is_empty();
         let Some(cluster) = waiting.front().map(|oldest| oldest.cluster.clone()) else { return };
         let (batch, others): (Vec<_>, Vec<_>) =
@@ -92,8 +104,14 @@ impl BrokerTask {
         self.broker.handle(Instant::now(), Input::Absent { conn, request, registered, refusal });
     }
 
-    fn report_unknown(&self, lookup: Lookup) {
+    fn report_unknown(&mut self, lookup: Lookup) {
         let Some((conn, request)) = lookup.request else { return };
+        let now = Instant::now();
+        if self.lookups.suggestions.pass(now).is_none() {
+            let refusal = Service::unregistered_peer();
+            return self.broker.handle(now, Input::Absent { conn, request, registered: None, refusal });
+        }
+
         let service = Arc::clone(&self.service);
         self.spawn_request(async move {
             let refusal = service.unknown_peer(&lookup.cluster, &lookup.peer).await;

@@ -19,6 +19,7 @@ use crate::config::data_dir::DataDir;
 use crate::net::addresses::AddressWatch;
 use crate::relay::ListenAddrs;
 use crate::seeds::seed_identity::SeedIdentity;
+use crate::service::broker_channel::queue::MAX_BORROWED_SLOTS;
 use crate::service::broker_channel::{BrokerHandle, Connection, MAX_WAITING_MESSAGES, channel};
 use crate::service::{Actor, DEFAULT_CLUSTER, ServiceContext, establish_cluster};
 use crate::store::{Change, Store, StoreError};
@@ -161,7 +162,7 @@ async fn node_that_does_not_read_is_disconnected() {
         rig.handle.query(move |broker| broker.present(&cluster)).await.unwrap()
     };
     assert_eq!(present().await, 2);
-    for seq in 0..MAX_WAITING_MESSAGES as u64 + 1 {
+    for seq in 0..=(MAX_WAITING_MESSAGES + MAX_BORROWED_SLOTS) as u64 {
         rig.handle.message(slow.id, ClientMessage::Ping { seq }).await.unwrap();
     }
     let kicked = tokio::time::timeout(STEP_TIMEOUT, slow.too_slow.cancelled());

@@ -61,7 +61,7 @@ pub struct LimitArgs {
     )]
     pub limit_join_failures_block: Block,
     /// Maximum number of peer introductions that a node can request per time window.
-    #[arg(long, env = "MEETPOINT_LIMIT_INTRODUCTIONS", value_name = "N/TIME", default_value = "600/60s")]
+    #[arg(long, env = "MEETPOINT_LIMIT_INTRODUCTIONS", value_name = "N/TIME", default_value = "30000/60s")]
     pub limit_introductions: Quota,
     /// Temporarily block nodes that keep exceeding --limit-introductions.
     ///

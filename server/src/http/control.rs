@@ -23,6 +23,7 @@ pub(crate) mod join_limiter;
 mod join_progress;
 #[cfg(feature = "replication")]
 pub(crate) mod link;
+mod message_rate;
 mod origin;
 pub(super) mod polling;
 pub(crate) mod polling_sessions;
@@ -48,7 +49,6 @@ use hyper::upgrade::OnUpgrade;
 use meetpoint_broker::{ConnId, Disconnect, Input};
 use meetpoint_proto::Code;
 use meetpoint_proto::addr;
-use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
     DecodeError, LEADERLESS_HEADER, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode,
@@ -60,6 +60,7 @@ use tracing::debug;
 
 use self::inline_relay::InlineRelay;
 use self::join_progress::JoinProgress;
+use self::message_rate::MessageRate;
 use self::preamble::{EarlyRequest, Preamble};
 use self::socket::{Socket, Upgrade};
 use super::App;
@@ -74,12 +75,6 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection stays open after the last message, which gives the node time to read the
 /// message before a TCP reset can discard it.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);
-/// The number of messages a node may send in a burst. This leaves room for the candidate addresses
-/// and connect requests that a node sends when it rejoins.
-const MESSAGE_BURST: u32 = 256;
-/// The minimum interval between messages once the burst is used up. A busy node only sends a few
-/// messages per second.
-const MESSAGE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Handles a WebSocket upgrade request and spawns the task that serves the connection.
 pub(super) async fn upgrade(
@@ -137,6 +132,10 @@ trait Inbox {
     async fn text(&self, conn: ConnId, text: &str) -> Result<(), Gone>;
     /// Reports a malformed or oversized frame.
     async fn invalid(&self, conn: ConnId, error: DecodeError) -> Result<(), Gone>;
+    /// Reports that a node has exceeded its message rate.
+    async fn throttled(&self, conn: ConnId) {
+        debug!(conn = conn.0, "node exceeded its message rate; delaying its messages");
+    }
 }
 
 impl Inbox for BrokerHandle {
@@ -153,6 +152,11 @@ impl Inbox for BrokerHandle {
 
     async fn invalid(&self, conn: ConnId, error: DecodeError) -> Result<(), Gone> {
         self.malformed(conn, error).await
+    }
+
+    async fn throttled(&self, conn: ConnId) {
+        // This only fails if the broker task has stopped.
+        let _ = self.report_throttled(conn).await;
     }
 }
 
@@ -250,7 +254,8 @@ async fn run_connection(
         () = &mut write => Box::pin(timeout(CLOSE_DELAY, &mut read)).await.ok(),
         () = too_slow.cancelled() => {
             // The node has stopped reading, so don't wait long for this message to be sent.
-            socket.push(&encode(&ServerMessage::Closing(Refusal::new(Code::TooSlow))));
+            let refusal = Refusal::new(Code::TooSlow).detail("the server's `send_queue` limit was reached");
+            socket.push(&encode(&ServerMessage::Closing(refusal)));
             flush(socket, CLOSE_DELAY).await;
             None
         }
@@ -369,7 +374,7 @@ async fn forward_messages(
     mut early: Option<Box<EarlyRequest>>,
     relay: Option<&mpsc::Sender<Bytes>>,
 ) -> Option<ReadEnd> {
-    let mut bucket = TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL);
+    let mut rate = MessageRate::new();
     loop {
         let received = Box::new(socket.receive().await);
         let is_page = match (&*received, relay) {
@@ -381,6 +386,11 @@ async fn forward_messages(
             _ => false,
         };
 
+        let delay = match &*received {
+            Ok(Message::Text(text)) => rate.delay(Instant::now(), text),
+            _ => rate.delay(Instant::now(), ""),
+        };
+
         let delivery = Box::pin(forward_to_inbox(*received, inbox, conn, &mut early));
         if let Err(end) = delivery.await {
             return Some(end);
@@ -389,8 +399,10 @@ async fn forward_messages(
             return None;
         }
 
-        let delay = bucket.delay(Instant::now());
         if !delay.is_zero() {
+            if rate.should_report() {
+                Box::pin(inbox.throttled(conn)).await;
+            }
             Box::pin(sleep(delay)).await;
         }
     }

@@ -25,7 +25,12 @@ impl Service {
     /// forgotten when it leaves, and may come back.
     pub(crate) async fn unknown_peer(&self, cluster: &ClusterName, peer: &str) -> Refusal {
         let hint = self.unknown_name(cluster.as_str(), peer).await;
-        Refusal { hint, ..Refusal::new(Code::PeerOffline).detail("there is no node with this name") }
+        Refusal { hint, ..Self::unregistered_peer() }
+    }
+
+    /// Like [`Self::unknown_peer`], but without searching for a similar name.
+    pub(crate) fn unregistered_peer() -> Refusal {
+        Refusal::new(Code::PeerOffline).detail("there is no node with this name")
     }
 
     /// The message that no node has this name, with the name that was probably meant.

@@ -21,7 +21,7 @@ use crate::types::token_fault::TokenFault;
 
 /// Requests that wait for the broker. A full queue slows the senders down: their sockets are read later.
 const MAX_WAITING_REQUESTS: usize = 1024;
-/// Messages queued for one node: a full directory (three pages) and a burst of joins. A node with more than that is not reading.
+/// The messages that can always be queued for one node. A [`queue`] also accepts larger bursts.
 pub(crate) const MAX_WAITING_MESSAGES: usize = 512;
 /// Awaited nodes that wait for the slowest control link. A link that misses some asks the broker for all.
 const MAX_WAITING_AWAITED: usize = 1024;
@@ -50,6 +50,15 @@ pub(crate) enum Outgoing {
     Message(Box<ServerMessage>),
     /// A message that was encoded once for many connections.
     Frame(Arc<str>),
+}
+
+impl queue::Item for Outgoing {
+    fn known_bytes(&self) -> usize {
+        match self {
+            Self::Message(_) => 0,
+            Self::Frame(frame) => frame.len(),
+        }
+    }
 }
 
 /// The broker's output for a connection that a server holds at the other end of a control link.
@@ -106,6 +115,7 @@ pub(crate) enum Request {
         conn: ConnId,
         cause: Disconnect,
     },
+    Throttled(ConnId),
     SecretDiffers {
         source: SocketAddr,
     },
@@ -181,6 +191,11 @@ impl BrokerHandle {
 
     pub(crate) async fn closed(&self, conn: ConnId, cause: Disconnect) -> Result<(), Gone> {
         self.send(Request::Closed { conn, cause }).await
+    }
+
+    /// Reports that a node has exceeded its message rate.
+    pub(crate) async fn report_throttled(&self, conn: ConnId) -> Result<(), Gone> {
+        self.send(Request::Throttled(conn)).await
     }
 
     /// A node did not prove a cluster secret of this server over its channel, and was refused.

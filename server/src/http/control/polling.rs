@@ -19,7 +19,6 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use meetpoint_broker::{ConnId, Disconnect, Input};
 use meetpoint_proto::addr;
-use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::polling::{CHANNEL_HEADER, MAX_WAIT_MS};
 use meetpoint_proto::wire::{ServerMessage, encode};
@@ -30,7 +29,8 @@ use tokio_util::sync::CancellationToken;
 use utoipa::ToSchema;
 
 use self::delivery::{Delivery, Poll};
-use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, Route, admit, handshake_headers, origin};
+use super::message_rate::MessageRate;
+use super::{Inbox as _, Route, admit, handshake_headers, origin};
 use crate::http::App;
 use crate::http::control::join_limiter::JoinPermit;
 use crate::http::middleware::extract::Body;
@@ -59,7 +59,7 @@ struct Channel {
 struct Inbound {
     /// The number of the node's next message.
     next: u64,
-    bucket: TokenBucket,
+    rate: MessageRate,
 }
 
 /// The channel that a request names. It is found before the body is read.
@@ -197,7 +197,7 @@ async fn start(
     let channel = Channel {
         conn,
         requests: Arc::new(Semaphore::new(MAX_REQUESTS_PER_CHANNEL)),
-        inbound: Inbound { next: 0, bucket: TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL) }.into(),
+        inbound: Inbound { next: 0, rate: MessageRate::new() }.into(),
         polls,
         closed: closed.clone(),
     };
@@ -237,8 +237,11 @@ pub(crate) async fn send(
         ));
     };
     for text in messages.iter().skip(usize::try_from(known).unwrap_or(usize::MAX)) {
-        let delay = inbound.bucket.delay(Instant::now());
+        let delay = inbound.rate.delay(Instant::now(), text);
         if !delay.is_zero() {
+            if inbound.rate.should_report() {
+                app.broker.throttled(channel.conn).await;
+            }
             tokio::time::sleep(delay).await;
         }
         // If the request is cancelled here, the message is neither passed on nor counted.

@@ -15,7 +15,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_broker::TicketSide;
+use meetpoint_broker::{Limit, TicketSide};
 use meetpoint_proto::Code;
 use meetpoint_proto::wire::TicketOutcome;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -120,6 +120,7 @@ impl StreamLag {
 pub(crate) struct Meetings {
     joins: Family<Labels<2>, Counter>,
     introductions: Counter,
+    limits: Family<Labels<1>, Counter>,
     outcomes: Family<Labels<3>, Counter>,
     direct_after: Histogram,
     pub(crate) rooms: RoomMetrics,
@@ -132,6 +133,7 @@ impl Default for Meetings {
         let meetings = Self {
             joins: Family::default(),
             introductions: Counter::default(),
+            limits: Family::default(),
             outcomes: Family::default(),
             direct_after: Histogram::new(buckets),
             rooms: RoomMetrics::default(),
@@ -139,6 +141,9 @@ impl Default for Meetings {
         drop(meetings.joins.get_or_create(&JOINED));
         for code in Code::ALL {
             drop(meetings.joins.get_or_create(&rejected(*code)));
+        }
+        for limit in Limit::ALL {
+            drop(meetings.limits.get_or_create(&[("limit", limit.as_str())]));
         }
         for pair in nat::pairs() {
             for outcome in ["direct", "relayed", "failed"] {
@@ -173,6 +178,10 @@ impl Meetings {
         self.joins.get_or_create(&rejected(code)).inc();
     }
 
+    pub(crate) fn limit_reached(&self, limit: Limit) {
+        self.limits.get_or_create(&[("limit", limit.as_str())]).inc();
+    }
+
     pub(crate) fn introduced(&self) {
         self.introductions.inc();
     }
@@ -202,6 +211,8 @@ impl Meetings {
         registry.register("introduction_outcomes", help, self.outcomes.clone());
         let help = "Time from an introduction to the first verified packet on a direct path";
         registry.register_with_unit("time_to_direct", help, Unit::Seconds, self.direct_after.clone());
+        let help = "Number of times a node reached a server limit";
+        registry.register("limits_reached", help, self.limits.clone());
         self.rooms.register(registry);
     }
 }

@@ -18,6 +18,8 @@ pub(crate) enum Key {
     Token([u8; 32]),
     /// A node that has signed with its key.
     Node(NodeId),
+    /// The hash of a node and the peer that it requests.
+    Pair(u64),
 }
 
 impl Key {

@@ -29,6 +29,8 @@ use crate::util::clock::sleep_until;
 const REPEAT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a channel that the broker has closed keeps its last messages.
 const LAST_MESSAGES_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node may take to acknowledge a message while further ones are held back.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request for messages.
 pub(super) struct Poll {
@@ -100,21 +102,18 @@ impl Delivery {
         mut polls: mpsc::Receiver<Poll>,
         shutdown: &CancellationToken,
     ) -> Disconnect {
+        let mut stalls_at: Option<Instant> = None;
         loop {
+            let room = MAX_WAITING_MESSAGES.saturating_sub(self.unacknowledged.messages.len());
+            stalls_at = (room == 0).then(|| stalls_at.unwrap_or_else(|| Instant::now() + STALL_TIMEOUT));
+
             let until = self.waiting.as_ref().map(|poll| poll.until);
             tokio::select! {
                 Some(poll) = polls.recv() => self.poll(poll),
-                first = outbound.recv(), if !self.unacknowledged.is_closed => {
+                first = outbound.recv(), if room > 0 && !self.unacknowledged.is_closed => {
                     let has_ended = first.is_none();
                     let taken = first.into_iter().chain(std::iter::from_fn(|| outbound.pop()));
-                    taken.take(MAX_WAITING_MESSAGES).for_each(|outgoing| self.push(outgoing));
-                    if self.unacknowledged.messages.len() > MAX_WAITING_MESSAGES {
-                        info!(
-                            source = %self.source.ip(),
-                            "node is polling too slowly; closing control channel"
-                        );
-                        return Disconnect::Unknown;
-                    }
+                    taken.take(room).for_each(|outgoing| self.push(outgoing));
                     if has_ended {
                         self.unacknowledged.is_closed = true;
                         self.ends_at = Some(Instant::now() + LAST_MESSAGES_TIMEOUT);
@@ -123,6 +122,10 @@ impl Delivery {
                 () = disconnected(&mut self.waiting) => {
                     self.waiting = None;
                     self.ends_at.get_or_insert(Instant::now() + REPEAT_TIMEOUT);
+                }
+                () = sleep_until(stalls_at) => {
+                    info!(source = %self.source.ip(), "node is polling too slowly; closing control channel");
+                    return Disconnect::Unknown;
                 }
                 () = sleep_until(until) => self.answer(),
                 () = sleep_until(self.ends_at) => return Disconnect::Exited,

@@ -147,10 +147,12 @@ async fn a_node_that_does_not_read_is_cut_off_alone() {
     let (mut leader, _task) = link(&held).await;
     let (slow, mut other) =
         (held.open(SOURCE, false).await.unwrap(), held.open(SOURCE, false).await.unwrap());
-    let mut batch = vec![Down::Share { slot: 3, text: "for all".to_owned() }];
-    batch.extend((0..=MAX_WAITING_MESSAGES).map(|_| Down::Shared { id: slow.id.0, slot: 3 }));
-    batch.push(Down::Shared { id: other.id.0, slot: 3 });
-    leader.send(&batch).await.unwrap();
+    leader.send(&vec![Down::Share { slot: 3, text: "for all".to_owned() }]).await.unwrap();
+    let batch: Vec<_> = (0..=MAX_WAITING_MESSAGES).map(|_| Down::Shared { id: slow.id.0, slot: 3 }).collect();
+    for _ in 0..=queue::MAX_BORROWED_SLOTS / MAX_WAITING_MESSAGES {
+        leader.send(&batch).await.unwrap();
+    }
+    leader.send(&vec![Down::Shared { id: other.id.0, slot: 3 }]).await.unwrap();
     assert!(matches!(other.outbound.recv().await, Some(Outgoing::Frame(text)) if &*text == "for all"));
     assert!(slow.too_slow.is_cancelled() && !other.too_slow.is_cancelled());
 }
