@@ -31,7 +31,7 @@ impl Broker {
         let report = PathReport { at: now, ticket, outcome, rtt };
         let mut is_news = false;
         for (conn, peer) in both.into_iter().zip([b, a]) {
-            self.make_room_for_reports(now, conn);
+            self.make_room_for_reports(now, conn, &peer);
             let Some(presence) = self.presence_mut(conn) else { return };
             is_news |= presence.paths.note(peer, report);
         }
@@ -42,8 +42,8 @@ impl Broker {
         }
     }
 
-    /// Makes room for one more peer in a member's tables of paths and relayed pairs.
-    pub(crate) fn make_room_for_reports(&mut self, now: Instant, conn: ConnId) {
+    /// Makes room for a peer in a member's tables of paths and relayed pairs.
+    pub(crate) fn make_room_for_reports(&mut self, now: Instant, conn: ConnId, peer: &NodeId) {
         let Some(Phase::Member(presence)) = self.conns.get_mut(&conn).map(|state| &mut state.phase) else {
             return;
         };
@@ -52,8 +52,8 @@ impl Broker {
         let is_needed = |peer: &NodeId| cluster.may_be_online(now, peer);
         let budget = &mut self.report_budget;
         let relays = &mut presence.relay_choice;
-        let has_all_pairs = relays.allowance.make_room(&mut relays.pairs, budget, is_needed);
-        let has_all_paths = presence.path_allowance.make_room(&mut presence.paths.0, budget, is_needed);
+        let has_all_pairs = relays.allowance.make_room(&mut relays.pairs, peer, budget, is_needed);
+        let has_all_paths = presence.path_allowance.make_room(&mut presence.paths.0, peer, budget, is_needed);
 
         if !has_all_pairs || !has_all_paths {
             self.report_limit(conn, Limit::PathReports);

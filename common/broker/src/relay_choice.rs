@@ -58,7 +58,7 @@ impl Broker {
         relays: &[IpAddr],
         failed: &[IpAddr],
     ) {
-        self.make_room_for_reports(now, conn);
+        self.make_room_for_reports(now, conn, &peer);
         let Some(presence) = self.presence_mut(conn) else { return };
         let pairs = &mut presence.relay_choice.pairs;
         pairs.remove(&peer);

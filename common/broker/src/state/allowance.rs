@@ -15,14 +15,15 @@ const RESERVED_ENTRIES: usize = 256;
 pub(crate) struct Allowance(pub(crate) usize);
 
 impl Allowance {
-    /// Makes room for one more entry. Returns `false` if needed entries had to be dropped.
+    /// Makes room for the entry of `peer`. Returns `false` if needed entries had to be dropped.
     pub(crate) fn make_room<T>(
         &mut self,
         table: &mut BTreeMap<NodeId, T>,
+        peer: &NodeId,
         budget: &mut usize,
         is_needed: impl Fn(&NodeId) -> bool,
     ) -> bool {
-        if table.len() < RESERVED_ENTRIES + self.0 {
+        if table.len() < RESERVED_ENTRIES + self.0 || table.contains_key(peer) {
             return true;
         }
 
