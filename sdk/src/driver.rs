@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use meetpoint_agent::{Agent, DataLoss, Ended, Input, Power, Socket, Trial};
 use meetpoint_io::time::{MissedTickBehavior, interval, sleep_until};
 use meetpoint_proto::wire::{Pass, ServerMessage};
-use meetpoint_proto::{NodeId, addr};
+use meetpoint_proto::{NodeId, Timers, addr};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use web_time::{Duration, Instant};
@@ -24,6 +24,7 @@ mod idle;
 mod leases;
 mod meet;
 mod outputs;
+mod pathless;
 mod power;
 mod probe;
 mod relay_stream;
@@ -158,6 +159,8 @@ pub(crate) struct Driver {
     /// The `connect` calls that could use a head start, with the name or ID of their peer.
     head_starts: Vec<(String, oneshot::Sender<HeadStart>)>,
     idle: IdlePaths,
+    /// When each peer without a path is forgotten.
+    pathless: Timers<NodeId>,
     leases: Leases,
     rooms: Vec<RoomWriter>,
     /// The next check of dropped rooms that wait for connections.
@@ -211,6 +214,7 @@ impl Driver {
             connects: Connects::new(),
             head_starts: Vec::new(),
             idle: IdlePaths::new(),
+            pathless: Timers::new(),
             leases: Leases::new(),
             rooms: Vec::new(),
             rooms_due: None,
@@ -294,7 +298,7 @@ impl Driver {
                 Some(event) = self.parts.sources.next() => self.heard_of(&event),
                 // The driver outlives the node's last handle while connections linger.
                 Some(command) = self.parts.commands.recv() => self.command(command),
-                Some(unused) = self.parts.unused.recv() => self.idle.add(Instant::now(), &unused),
+                Some(unused) = self.parts.unused.recv() => self.add_idle_path(Instant::now(), &unused),
                 lease = self.leases.dropped() => self.end_lease(lease),
                 () = self.parts.shared.room_dropped.notified() => self.leave_dropped_rooms(),
                 Some(pass) = self.fetched.recv() => self.pass_fetched(pass),
@@ -323,6 +327,7 @@ impl Driver {
             self.parts.agent.poll_timeout(),
             self.meet.poll_timeout(),
             self.idle.poll_timeout(),
+            self.pathless.next(),
             self.connects.poll_timeout(),
             self.rooms_due,
             self.reopening.due,
@@ -341,6 +346,7 @@ impl Driver {
         while let Some(idle) = self.idle.pop_due(now) {
             self.release(idle);
         }
+        self.forget_pathless_peers(now);
         while let Some(request) = self.connects.pop_abandoned(now) {
             self.feed(Input::CancelConnect { request });
         }
@@ -409,7 +415,7 @@ impl Driver {
         let now = Instant::now();
         self.collect_idle_paths(now);
         let shared = Arc::clone(&self.parts.shared);
-        if let Some(idle) = self.idle.pop_outdated(now, |id| shared.is_path_to(id, &name_or_id)) {
+        while let Some(idle) = self.idle.pop_outdated(now, &name_or_id) {
             self.release(idle);
         }
         let target = Target { id: shared.find_peer(&name_or_id).map(|peer| peer.id), name_or_id, wait };
@@ -418,9 +424,14 @@ impl Driver {
         }
     }
 
+    fn add_idle_path(&mut self, now: Instant, unused: &Unused) {
+        let name = self.parts.shared.peer_name(&unused.peer);
+        self.idle.add(now, unused, name.as_deref());
+    }
+
     fn collect_idle_paths(&mut self, now: Instant) {
         while let Ok(unused) = self.parts.unused.try_recv() {
-            self.idle.add(now, &unused);
+            self.add_idle_path(now, &unused);
         }
     }
 

@@ -6,6 +6,7 @@ pub(crate) mod batch;
 pub(crate) mod demux;
 pub(crate) mod forward;
 pub(crate) mod jumbo;
+pub(crate) mod keyed_notify;
 mod last_packet;
 pub(crate) mod mux;
 pub(crate) mod paths;

@@ -1,13 +1,12 @@
 //! Finds paths to peers and opens connections over them.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use futures_util::FutureExt as _;
 use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::Outcome;
-use meetpoint_proto::name::means_node;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NodeId};
@@ -17,10 +16,9 @@ use web_time::{Duration, Instant};
 use super::command::{Command, HeadStart};
 use super::connect_error::{ConnectError, WaitingFor};
 use super::connection::Connection;
-use super::event::{Event, Events};
 use super::lifetime::{Connections, State};
 use super::path_info::{PathInfo, PathKind};
-use super::peer_ref::PeerRef;
+use super::peer_ref::{PeerKey, PeerRef};
 use super::permit::{Direction, STREAM_PREFIX, allows};
 use super::shared::{PeerUse, Shared};
 use super::supervisor::Supervisor;
@@ -121,20 +119,16 @@ impl Dialer {
     ) -> Result<Connection, ConnectError> {
         let mut retries = 0;
         let mut silent_since = None;
+        let key = PeerKey::parse(trim(&peer.0));
+        let departures = self.shared.departures.subscribe(&key);
+
         loop {
-            let mut has_left = false;
-            let watching = async {
-                departure(self.shared.subscribe(), trim(&peer.0)).await;
-                // Keep trying, because the peer may just have lost its server connection and still
-                // be able to respond.
-                has_left = true;
-                pending().await
-            };
-            let outcome = tokio::select! {
-                biased;
-                never = watching => never,
-                outcome = self.try_connect(protocol, peer, Wait::ForPeer, span) => outcome,
-            };
+            // A departure does not cancel the attempt, because the peer may just have lost its
+            // server connection and still be able to respond.
+            let departure = departures.notified();
+            let outcome = self.try_connect(protocol, peer, Wait::ForPeer, span).await;
+            let has_left = departure.now_or_never().is_some();
+
             match outcome {
                 // The failure belongs to the peer's previous session, so wait for it to rejoin.
                 Err(ConnectError::Refused(_) | ConnectError::Handshake(_)) if has_left => silent_since = None,
@@ -321,26 +315,10 @@ pub(super) fn describe(span: &Span, protocol: &str, connection: &Connection) {
     span.set("meetpoint.path", connection.path().borrow().kind.as_str());
 }
 
-/// Waits until the peer with the given name or ID goes offline. Never returns if the event stream
-/// ends first.
-async fn departure(mut events: Events, name_or_id: &str) {
-    let mut id = None;
-    while let Some(event) = events.next().await {
-        match event {
-            Event::PeerJoined(peer) if means_node(name_or_id, &peer.id, &peer.name) => id = Some(peer.id),
-            Event::PeerLeft(left) if id == Some(left) => return,
-            _ => {}
-        }
-    }
-    pending::<()>().await;
-}
-
 #[cfg(test)]
 mod tests {
-    use futures_util::FutureExt as _;
-
     use super::*;
-    use crate::{NodeKey, Peer};
+    use crate::{Event, NodeKey, Peer};
 
     #[test]
     fn only_the_wanted_peer_counts_as_departed() {
@@ -355,11 +333,11 @@ mod tests {
             }));
             id
         });
-        let wanted = [("BOB".to_owned(), true), (bob.to_string(), true), (carol.to_string(), false)];
-        let readers = wanted.map(|(peer, has_left)| (shared.subscribe(), peer, has_left));
+        let keys = ["BOB".to_owned(), bob.to_string(), carol.to_string()].map(|peer| PeerKey::parse(&peer));
+        let subscriptions = keys.each_ref().map(|key| shared.departures.subscribe(key));
+        let departures = subscriptions.each_ref().map(|subscription| subscription.notified());
+
         shared.publish(Event::PeerLeft(bob));
-        for (events, peer, has_left) in readers {
-            assert_eq!(departure(events, &peer).now_or_never().is_some(), has_left, "{peer}");
-        }
+        assert_eq!(departures.map(|departure| departure.now_or_never().is_some()), [true, true, false]);
     }
 }

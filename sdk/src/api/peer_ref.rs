@@ -1,6 +1,7 @@
 //! The argument type that selects a peer.
 
 use meetpoint_proto::NodeId;
+use meetpoint_proto::name::folded_name;
 
 use super::event::Peer;
 
@@ -52,5 +53,24 @@ impl From<NodeId> for PeerRef {
 impl From<&Peer> for PeerRef {
     fn from(peer: &Peer) -> Self {
         peer.id.into()
+    }
+}
+
+/// A name or an ID in a canonical form, for use as the key of a map.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum PeerKey {
+    Id(NodeId),
+    Name(String),
+}
+
+impl PeerKey {
+    /// Text that is a valid ID never matches a name, so that no node can impersonate another.
+    pub(crate) fn parse(name_or_id: &str) -> Self {
+        name_or_id.parse().map_or_else(|_| Self::Name(folded_name(name_or_id)), Self::Id)
+    }
+
+    /// Returns the two keys that refer to a node.
+    pub(crate) fn both(id: NodeId, name: &str) -> [Self; 2] {
+        [Self::Id(id), Self::Name(folded_name(name))]
     }
 }

@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::{BlackHole, RateLimited};
-use meetpoint_proto::name::{is_same_name, means_node};
+use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, MembershipCertificate, NatBehavior, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, broadcast, mpsc, watch};
@@ -17,9 +17,11 @@ use tokio::sync::{Notify, broadcast, mpsc, watch};
 use super::connect_history::ConnectHistory;
 use super::event::{Classification, Event, Events, Peer};
 use super::path_info::PathInfo;
+use super::peer_ref::PeerKey;
 use super::room::RoomMates;
 use crate::quic::HandshakeQueue;
 use crate::server::stream::OpenOptions;
+use crate::socket::keyed_notify::KeyedNotify;
 use crate::trace::{Causes, Introductions};
 
 /// How many events a subscriber can fall behind before it starts to miss them.
@@ -39,13 +41,16 @@ pub(crate) struct Shared {
     /// Notifies the driver that the application has dropped a `Room`.
     pub(crate) room_dropped: Notify,
     pub(super) room_mates: RoomMates,
+    /// Notified when a peer in the list of online peers goes offline.
+    pub(super) departures: KeyedNotify<PeerKey>,
     pub(crate) is_suspended: AtomicBool,
 }
 
 #[derive(Debug)]
 struct State {
-    /// Set to `None` when the node shuts down, which ends all subscriptions.
-    events: Option<broadcast::Sender<Event>>,
+    /// Set to `None` when the node shuts down, which ends all subscriptions. The queue is only
+    /// allocated for the first subscriber.
+    events: Option<OnceLock<broadcast::Sender<Event>>>,
     joined: Option<Event>,
     /// The [`Event::TaskFailed`] that shut the node down, if any.
     task_failed: Option<Event>,
@@ -77,6 +82,14 @@ struct State {
 }
 
 impl State {
+    /// Removes a lost path that no connection is watching.
+    fn prune_path(&mut self, peer: &NodeId) {
+        let Some(known) = self.paths.get(peer) else { return };
+        if !known.is_open && known.path.receiver_count() == 0 && known.permit.receiver_count() == 0 {
+            self.paths.remove(peer);
+        }
+    }
+
     /// Looks up a peer by name. Older registries allow names that differ only in case, so an exact
     /// match is preferred.
     fn named(&self, name: &str) -> Option<&Peer> {
@@ -150,7 +163,7 @@ impl Shared {
     pub(crate) fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<Unused>) {
         let (unused, receiver) = mpsc::unbounded_channel();
         let state = State {
-            events: Some(broadcast::Sender::new(EVENT_QUEUE)),
+            events: Some(OnceLock::new()),
             joined: None,
             task_failed: None,
             classification: None,
@@ -180,6 +193,7 @@ impl Shared {
                 traced_introductions: Introductions::default(),
                 room_dropped: Notify::new(),
                 room_mates: RoomMates::default(),
+                departures: KeyedNotify::default(),
                 is_suspended: AtomicBool::new(false),
             }),
             receiver,
@@ -210,12 +224,16 @@ impl Shared {
                 state.peers.insert(peer.id, peer.clone());
             }
             Event::PeerLeft(id) => {
-                state.peers.remove(id);
+                if let Some(peer) = state.peers.remove(id) {
+                    for key in PeerKey::both(peer.id, &peer.name) {
+                        self.departures.notify(&key);
+                    }
+                }
                 state.peer_behaviors.remove(id);
             }
             _ => {}
         }
-        if let Some(events) = &state.events {
+        if let Some(events) = state.events.as_ref().and_then(OnceLock::get) {
             // Sending fails only if there are no subscribers.
             let _ = events.send(event);
         }
@@ -293,7 +311,7 @@ impl Shared {
         let present = state.joined.clone().into_iter().chain(classified).chain(peers);
         let present = present.chain(state.task_failed.clone()).collect();
         let receiver = match &state.events {
-            Some(events) => events.subscribe(),
+            Some(events) => events.get_or_init(|| broadcast::Sender::new(EVENT_QUEUE)).subscribe(),
             // The sender is dropped immediately, so the stream ends after the current state.
             None => broadcast::Sender::new(1).subscribe(),
         };
@@ -327,6 +345,11 @@ impl Shared {
     /// Runs `act` with exclusive access to the history of connection attempts.
     pub(crate) fn with_connect_history<T>(&self, act: impl FnOnce(&mut ConnectHistory) -> T) -> T {
         act(&mut self.state.lock().history)
+    }
+
+    /// Returns whether the server lists a peer as online.
+    pub(crate) fn is_listed(&self, peer: &NodeId) -> bool {
+        self.state.lock().peers.contains_key(peer)
     }
 
     /// Looks up an online peer by name or ID.
@@ -395,6 +418,7 @@ impl Shared {
         black_hole: Option<BlackHole>,
     ) {
         let mut state = self.state.lock();
+        state.prune_path(&peer);
         match state.paths.get_mut(&peer) {
             Some(known) => {
                 (known.identity, known.is_open) = (identity, true);
@@ -449,9 +473,7 @@ impl Shared {
         if let Some(known) = state.paths.get_mut(peer) {
             known.is_open = false;
         }
-        state.paths.retain(|_, known| {
-            known.is_open || known.path.receiver_count() > 0 || known.permit.receiver_count() > 0
-        });
+        state.prune_path(peer);
     }
 
     pub(crate) fn black_hole(&self, peer: &NodeId) -> Option<BlackHole> {
@@ -490,12 +512,6 @@ impl Shared {
     /// Returns the path to a peer, including a lost path that has not been removed yet.
     pub(crate) fn last_path(&self, peer: &NodeId) -> Option<watch::Receiver<PathInfo>> {
         self.state.lock().paths.get(peer).map(|known| known.path.subscribe())
-    }
-
-    /// Returns `true` if the peer has a path and `text` is its name or ID.
-    pub(crate) fn is_path_to(&self, peer: &NodeId, text: &str) -> bool {
-        let name = self.peer_name(peer);
-        name.is_some_and(|name| means_node(text, peer, &name))
     }
 
     /// Returns the name of a peer that has a path.

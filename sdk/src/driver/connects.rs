@@ -32,14 +32,6 @@ pub(super) struct Target {
     pub(super) wait: bool,
 }
 
-impl Target {
-    /// Returns whether calls for the two targets can share a request.
-    fn is_equivalent(&self, other: &Self) -> bool {
-        let is_same_peer = self.name_or_id == other.name_or_id || (self.id.is_some() && self.id == other.id);
-        is_same_peer && self.wait == other.wait
-    }
-}
-
 /// A request to the agent, together with the callers that are waiting for its result.
 #[derive(Debug)]
 pub(super) struct Request {
@@ -48,9 +40,6 @@ pub(super) struct Request {
     initial_callers: Vec<ConnectReply>,
     /// The callers that were added after the request was sent.
     late_callers: Vec<ConnectReply>,
-    /// Whether the peer has left or restarted since the request was sent. If so, new callers need a
-    /// new introduction.
-    is_outdated: bool,
 }
 
 impl Request {
@@ -77,13 +66,23 @@ impl Request {
 #[derive(Debug)]
 pub(super) struct Connects {
     requests: BTreeMap<u32, Request>,
+    /// The requests that new callers can share, by [`Target::name_or_id`] and [`Target::wait`].
+    by_text: BTreeMap<(String, bool), u32>,
+    /// The same requests by [`Target::id`], if it is known.
+    by_id: BTreeMap<(NodeId, bool), u32>,
     last_number: u32,
     abandon_checks: Timers<u32>,
 }
 
 impl Connects {
     pub(super) fn new() -> Self {
-        Self { requests: BTreeMap::new(), last_number: 0, abandon_checks: Timers::new() }
+        Self {
+            requests: BTreeMap::new(),
+            by_text: BTreeMap::new(),
+            by_id: BTreeMap::new(),
+            last_number: 0,
+            abandon_checks: Timers::new(),
+        }
     }
 
     /// Adds callers to the pending request for `target`, or creates a request if there is none.
@@ -92,11 +91,12 @@ impl Connects {
     pub(super) fn add(&mut self, now: Instant, target: &Target, callers: Vec<ConnectReply>) -> Option<u32> {
         let check_at = now + ABANDON_CHECK_INTERVAL;
 
-        let existing = self
-            .requests
-            .iter_mut()
-            .find(|(_, request)| !request.is_outdated && request.target.is_equivalent(target));
-        if let Some((&number, request)) = existing {
+        let text = (target.name_or_id.clone(), target.wait);
+        let id = target.id.map(|id| (id, target.wait));
+        let existing = self.by_text.get(&text).or_else(|| self.by_id.get(&id?)).copied();
+        if let Some(number) = existing
+            && let Some(request) = self.requests.get_mut(&number)
+        {
             // Prune canceled callers so that repeated calls do not grow the list without bound.
             request.late_callers.retain(|caller| !caller.is_closed());
             request.late_callers.extend(callers);
@@ -105,13 +105,12 @@ impl Connects {
         }
 
         self.last_number = self.last_number.wrapping_add(1);
-        let request = Request {
-            target: target.clone(),
-            initial_callers: callers,
-            late_callers: Vec::new(),
-            is_outdated: false,
-        };
+        let request = Request { target: target.clone(), initial_callers: callers, late_callers: Vec::new() };
         self.requests.insert(self.last_number, request);
+        self.by_text.insert(text, self.last_number);
+        if let Some(id) = id {
+            self.by_id.insert(id, self.last_number);
+        }
         self.abandon_checks.set(self.last_number, Some(check_at));
 
         Some(self.last_number)
@@ -119,9 +118,22 @@ impl Connects {
 
     /// Marks the pending requests for a peer as outdated, so that new callers do not share them.
     pub(super) fn mark_outdated(&mut self, peer: &NodeId) {
-        for request in self.requests.values_mut() {
-            if request.target.id == Some(*peer) {
-                request.is_outdated = true;
+        for wait in [false, true] {
+            if let Some(&number) = self.by_id.get(&(*peer, wait)) {
+                self.stop_sharing(number);
+            }
+        }
+    }
+
+    fn stop_sharing(&mut self, number: u32) {
+        let Some(Request { target, .. }) = self.requests.get(&number) else { return };
+
+        // If the request is outdated, its keys may already belong to a newer one.
+        let text = (target.name_or_id.clone(), target.wait);
+        if self.by_text.get(&text) == Some(&number) {
+            self.by_text.remove(&text);
+            if let Some(id) = target.id {
+                self.by_id.remove(&(id, target.wait));
             }
         }
     }
@@ -129,6 +141,7 @@ impl Connects {
     /// Removes and returns the request with this number.
     pub(super) fn take(&mut self, number: u32) -> Option<Request> {
         self.abandon_checks.set(number, None);
+        self.stop_sharing(number);
         self.requests.remove(&number)
     }
 
@@ -142,7 +155,7 @@ impl Connects {
         loop {
             let number = self.abandon_checks.pop_due(now)?;
             if self.requests.get(&number)?.is_abandoned() {
-                self.requests.remove(&number);
+                self.take(number);
                 return Some(number);
             }
 
@@ -182,6 +195,7 @@ mod tests {
         let mut request = connects.take(1).unwrap();
         assert_eq!(request.take_retryable_callers(&Refusal::new(Code::NoPath)).len(), 0);
         assert_eq!(request.take_retryable_callers(&Refusal::new(Code::PeerOffline)).len(), 1);
+        assert_eq!(connects.add(now, &bob("bob"), canceled_caller()), None);
     }
 
     #[test]
@@ -199,5 +213,6 @@ mod tests {
         drop(receiver);
         assert_eq!(connects.pop_abandoned(now + 2 * ABANDON_CHECK_INTERVAL), Some(1));
         assert_eq!(connects.poll_timeout(), None);
+        assert!(connects.by_text.is_empty() && connects.by_id.is_empty());
     }
 }

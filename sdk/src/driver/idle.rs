@@ -4,11 +4,12 @@
 //! application that reconnects right away can also reuse the path. This saves asking the server to
 //! introduce the two nodes again, which is a rate-limited request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meetpoint_proto::{NodeId, Timers};
 use web_time::{Duration, Instant};
 
+use crate::api::peer_ref::PeerKey;
 use crate::api::shared::Unused;
 
 /// How long a path stays after its last connection was closed.
@@ -28,26 +29,41 @@ pub(super) struct Idle {
 /// The paths to peers without a connection, until they are given up.
 #[derive(Debug)]
 pub(super) struct IdlePaths {
-    /// Since when each is idle, and for how long this side may use it again.
-    peers: BTreeMap<NodeId, (Instant, Duration)>,
+    peers: BTreeMap<NodeId, Entry>,
+    /// The peers by name and by ID. A name repeats if its node has restarted with another key.
+    index: BTreeSet<(PeerKey, NodeId)>,
     ends: Timers<NodeId>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    since: Instant,
+    /// How long this side may use the path again.
+    reuse: Duration,
+    keys: Option<[PeerKey; 2]>,
 }
 
 impl IdlePaths {
     pub(super) fn new() -> Self {
-        Self { peers: BTreeMap::new(), ends: Timers::new() }
+        Self { peers: BTreeMap::new(), index: BTreeSet::new(), ends: Timers::new() }
     }
 
-    pub(super) fn add(&mut self, now: Instant, unused: &Unused) {
+    /// Adds an idle path. `name` is `None` if the path is already gone.
+    pub(super) fn add(&mut self, now: Instant, unused: &Unused, name: Option<&str>) {
+        let peer = unused.peer;
+        self.remove(peer);
+
         let reuse = if unused.is_reusable { REUSE_TIMEOUT } else { Duration::ZERO };
-        self.peers.insert(unused.peer, (now, reuse));
-        self.ends.set(unused.peer, Some(now + IDLE_PATH_LIFETIME));
+        let keys = name.map(|name| PeerKey::both(peer, name));
+        self.index.extend(keys.iter().flatten().map(|key| (key.clone(), peer)));
+        self.peers.insert(peer, Entry { since: now, reuse, keys });
+        self.ends.set(peer, Some(now + IDLE_PATH_LIFETIME));
     }
 
     /// Keeps the idle path to a peer from being used again.
     pub(super) fn outdate(&mut self, peer: &NodeId) {
-        if let Some((_, reuse)) = self.peers.get_mut(peer) {
-            *reuse = Duration::ZERO;
+        if let Some(entry) = self.peers.get_mut(peer) {
+            entry.reuse = Duration::ZERO;
         }
     }
 
@@ -58,18 +74,27 @@ impl IdlePaths {
     /// Takes a path that has stayed long enough.
     pub(super) fn pop_due(&mut self, now: Instant) -> Option<Idle> {
         let peer = self.ends.pop_due(now)?;
-        let (since, _) = self.peers.remove(&peer)?;
-        Some(Idle { peer, since })
+        self.remove(peer)
     }
 
     /// Takes the path to the peer that is wanted now, if it must not be used again.
-    pub(super) fn pop_outdated(&mut self, now: Instant, is_wanted: impl Fn(&NodeId) -> bool) -> Option<Idle> {
-        let (&peer, &(since, reuse)) = self.peers.iter().find(|(peer, _)| is_wanted(peer))?;
-        if now < since + reuse {
-            return None;
-        }
+    pub(super) fn pop_outdated(&mut self, now: Instant, name_or_id: &str) -> Option<Idle> {
+        let key = PeerKey::parse(name_or_id);
+        let wanted = (key.clone(), NodeId::from_bytes([0; 32]))..=(key, NodeId::from_bytes([u8::MAX; 32]));
+        let is_outdated =
+            |peer: &NodeId| self.peers.get(peer).is_some_and(|entry| entry.since + entry.reuse <= now);
+
+        let peer = self.index.range(wanted).map(|(_, peer)| *peer).find(is_outdated)?;
+        self.remove(peer)
+    }
+
+    fn remove(&mut self, peer: NodeId) -> Option<Idle> {
+        let Entry { since, keys, .. } = self.peers.remove(&peer)?;
         self.ends.set(peer, None);
-        self.peers.remove(&peer);
+        for key in keys.into_iter().flatten() {
+            self.index.remove(&(key, peer));
+        }
+
         Some(Idle { peer, since })
     }
 }
@@ -82,7 +107,7 @@ mod tests {
 
     fn idle(now: Instant, is_reusable: bool) -> IdlePaths {
         let mut idle = IdlePaths::new();
-        idle.add(now, &Unused { peer: PEER, is_reusable });
+        idle.add(now, &Unused { peer: PEER, is_reusable }, Some("bob"));
         idle
     }
 
@@ -90,22 +115,24 @@ mod tests {
     fn idle_path_is_reused_only_briefly() {
         let now = Instant::now();
         let outdated = Some(Idle { peer: PEER, since: now });
-        assert_eq!(idle(now, true).pop_outdated(now, |_| true), None);
-        assert_eq!(idle(now, true).pop_outdated(now + REUSE_TIMEOUT, |_| true), outdated);
-        assert_eq!(idle(now, true).pop_outdated(now + REUSE_TIMEOUT, |_| false), None);
-        assert_eq!(idle(now, false).pop_outdated(now, |_| true), outdated, "the peer may be gone");
+        assert_eq!(idle(now, true).pop_outdated(now, "BOB"), None);
+        assert_eq!(idle(now, true).pop_outdated(now + REUSE_TIMEOUT, "BOB"), outdated);
+        assert_eq!(idle(now, true).pop_outdated(now + REUSE_TIMEOUT, "carol"), None);
+        assert_eq!(idle(now, false).pop_outdated(now, "BOB"), outdated, "the peer may be gone");
+        assert_eq!(idle(now, false).pop_outdated(now, &PEER.to_string()), outdated);
     }
 
     #[test]
     fn idle_time_starts_at_the_last_closed_connection() {
         let now = Instant::now();
         let mut idle = idle(now, true);
-        idle.add(now + REUSE_TIMEOUT, &Unused { peer: PEER, is_reusable: true });
+        idle.add(now + REUSE_TIMEOUT, &Unused { peer: PEER, is_reusable: true }, Some("bobby"));
         assert_eq!(idle.pop_due(now + IDLE_PATH_LIFETIME), None);
         assert_eq!(
             idle.pop_due(now + IDLE_PATH_LIFETIME + REUSE_TIMEOUT),
             Some(Idle { peer: PEER, since: now + REUSE_TIMEOUT })
         );
         assert_eq!(idle.poll_timeout(), None);
+        assert!(idle.index.is_empty());
     }
 }

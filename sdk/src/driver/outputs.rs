@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use meetpoint_agent::{Base, CandidatePair, Ended, Input, Output, Socket, StreamId, StreamTransport};
+use meetpoint_agent::{Base, CandidatePair, Ended, Input, Limit, Output, Socket, StreamId, StreamTransport};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::explain::RateLimited;
 use meetpoint_proto::wire::{ClientMessage, Refusal};
@@ -214,11 +214,12 @@ impl Driver {
     }
 
     /// There is a path to a peer, another one, or none any more.
-    fn path(&self, peer: NodeId, path: Option<meetpoint_agent::Path>) {
+    fn path(&mut self, peer: NodeId, path: Option<meetpoint_agent::Path>) {
         let Some(path) = path else {
             tracing::trace!(%peer, "path lost");
             self.parts.allowlist.revoke(&peer);
             self.parts.mux.paths().remove(&peer);
+            self.forget_later(Instant::now(), peer);
             return self.parts.shared.forget_path(&peer);
         };
         tracing::trace!(%peer, remote = %path.pair.remote, kind = ?path.kind, "path changed");
@@ -247,15 +248,23 @@ impl Driver {
         if let Err(error) = self.parts.mux.paths().set(&peer, path.pair) {
             self.parts.shared.forget_path(&peer);
             tracing::warn!(%peer, remote = %path.pair.remote, %error, "failed to set path to peer");
+        } else {
+            self.pathless.set(peer, None);
         }
         self.parts.quic.review_early_handshake(Instant::now(), &peer);
         self.parts.mux.end_head_start(&peer);
         self.parts.mux.release_early_packets(Instant::now());
     }
 
-    fn accept_from(&self, peer: NodeId, pair: CandidatePair) {
+    fn accept_from(&mut self, peer: NodeId, pair: CandidatePair) {
+        if self.parts.shared.path(&peer).is_none() {
+            let now = Instant::now();
+            self.forget_later(now, peer);
+            self.make_room_for_peer(now);
+        }
+
         if !self.parts.allowlist.admit(peer) {
-            return tracing::warn!(%peer, "too many peers; rejecting peer");
+            return self.parts.mux.limits.reached(Limit::Peers);
         }
         if let Err(error) = self.parts.mux.paths().accept_from(&peer, pair) {
             tracing::warn!(%peer, remote = %pair.remote, %error, "failed to add peer address");
@@ -317,6 +326,7 @@ impl Driver {
             }
             AgentEvent::PeerLeft { id, silent } => {
                 self.outdate(id);
+                self.parts.mux.paths().forget_process(id);
                 if !*silent {
                     self.parts.mux.paths().set_departure(id, Some(Departure::Left));
                 }

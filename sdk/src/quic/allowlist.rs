@@ -2,21 +2,33 @@
 
 use std::collections::HashSet;
 
+use meetpoint_agent::DEFAULT_MAX_PEERS;
 use meetpoint_proto::NodeId;
 use parking_lot::RwLock;
 
-use crate::socket::paths::MAX_PEERS;
-
 /// The keys that may connect to this node: those it was introduced to.
-#[derive(Debug, Default)]
-pub(crate) struct PeerAllowlist(RwLock<HashSet<NodeId>>);
+#[derive(Debug)]
+pub(crate) struct PeerAllowlist {
+    peers: RwLock<HashSet<NodeId>>,
+    capacity: usize,
+}
+
+impl Default for PeerAllowlist {
+    fn default() -> Self {
+        Self::new(DEFAULT_MAX_PEERS)
+    }
+}
 
 impl PeerAllowlist {
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self { peers: RwLock::default(), capacity }
+    }
+
     /// Lets `peer` connect from now on; false if there is no room for one more.
     #[must_use]
     pub(crate) fn admit(&self, peer: NodeId) -> bool {
-        let mut peers = self.0.write();
-        if peers.len() >= MAX_PEERS && !peers.contains(&peer) {
+        let mut peers = self.peers.write();
+        if peers.len() >= self.capacity && !peers.contains(&peer) {
             return false;
         }
         peers.insert(peer);
@@ -25,11 +37,11 @@ impl PeerAllowlist {
 
     /// Lets `peer` no longer connect; connections it has stay.
     pub(crate) fn revoke(&self, peer: &NodeId) {
-        self.0.write().remove(peer);
+        self.peers.write().remove(peer);
     }
 
     /// True if `peer` may connect.
     pub(crate) fn contains(&self, peer: &NodeId) -> bool {
-        self.0.read().contains(peer)
+        self.peers.read().contains(peer)
     }
 }

@@ -26,17 +26,18 @@ use parking_lot::{RwLock, RwLockReadGuard};
 
 pub(crate) use meetpoint_agent::SyntheticAddr;
 use meetpoint_agent::data_channel::DataChannelId;
-use meetpoint_agent::{Base, CandidatePair, Channel, Socket};
-use meetpoint_io::time::timeout;
+use meetpoint_agent::{Base, CandidatePair, Channel, DEFAULT_MAX_PEERS, Socket};
 use meetpoint_proto::{NodeId, addr};
 use thiserror::Error;
 use tokio::sync::Notify;
 
 use super::jumbo;
+use super::keyed_notify::KeyedNotify;
 
-/// Maximum number of peers that can have a path at the same time. A cluster may be larger, but each
-/// node only connects to a few of its members.
-pub(crate) const MAX_PEERS: usize = 4096;
+mod waits;
+
+/// The table's room for peers that have lost their path, in addition to `max_peers`.
+const SPARE_ENTRIES: usize = 4096;
 
 /// Maximum number of validated candidate pairs to keep for each peer. Datagrams are accepted on any
 /// of them.
@@ -64,7 +65,7 @@ pub(crate) enum Route {
 #[non_exhaustive]
 pub(crate) enum PathError {
     /// The table is full.
-    #[error("too many peers have an active path (limit {MAX_PEERS}); disconnect from one first")]
+    #[error("too many peers have an active path; raise `max_peers`")]
     Full,
     /// Another peer has the same synthetic address.
     #[error("the peer's ID collides with the ID of a connected peer")]
@@ -86,15 +87,18 @@ pub(crate) struct PacketCounts {
 }
 
 /// The paths of all peers. The driver writes to the table, and the socket reads from it.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct PathTable {
+    max_peers: usize,
     table: RwLock<Table>,
+    /// The peers whose counters the driver is polling. This is locked after `table`.
+    watched: parking_lot::Mutex<BTreeSet<NodeId>>,
     /// Peers with a connection that is experiencing heavy packet loss.
     lossy: parking_lot::Mutex<BTreeSet<NodeId>>,
     /// Notified when data is sent to a peer that the driver is not watching.
     activity: Notify,
     /// Notified when a peer gains or loses its path, departs, or restarts.
-    changed: Notify,
+    changed: KeyedNotify<NodeId>,
 }
 
 #[derive(Debug, Default)]
@@ -106,6 +110,8 @@ struct Table {
     channels: HashMap<CandidatePair, Channel>,
     /// The reverse of `channels`.
     pairs: HashMap<Channel, CandidatePair>,
+    /// The number of keys in `pairs` for each relay that is used through the main socket.
+    relays: HashMap<SocketAddr, usize>,
     /// The process identifier that the server reported for each peer, including peers without a
     /// path.
     processes: HashMap<NodeId, u32>,
@@ -161,7 +167,43 @@ impl Peer {
     }
 }
 
+impl Default for PathTable {
+    fn default() -> Self {
+        Self::new(DEFAULT_MAX_PEERS)
+    }
+}
+
 impl PathTable {
+    pub(crate) fn new(max_peers: usize) -> Self {
+        Self {
+            max_peers,
+            table: RwLock::default(),
+            watched: parking_lot::Mutex::default(),
+            lossy: parking_lot::Mutex::default(),
+            activity: Notify::new(),
+            changed: KeyedNotify::default(),
+        }
+    }
+
+    /// Returns the node's `max_peers` setting, from which its other limits are derived.
+    pub(crate) fn max_peers(&self) -> usize {
+        self.max_peers
+    }
+
+    /// Returns the upper bound of [`Self::peer_count`].
+    pub(crate) fn capacity(&self) -> usize {
+        self.max_peers + SPARE_ENTRIES
+    }
+
+    /// Returns the number of peers, including those that have recently lost their path.
+    pub(crate) fn peer_count(&self) -> usize {
+        self.table.read().peers.len()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.peer_count() >= self.capacity()
+    }
+
     /// Routes data for `peer` over `pair`. Data is accepted from this pair and from the peer's
     /// earlier pairs.
     ///
@@ -170,61 +212,10 @@ impl PathTable {
     pub(crate) fn set(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
         let is_jumbo = pair.base == Base::Main && jumbo::is_jumbo(normalize(pair).remote);
 
-        self.table.write().set(peer, normalize(pair), is_jumbo)?;
-        self.changed.notify_waiters();
+        self.accept_from(peer, pair)?;
+        self.table.write().select(peer, normalize(pair), is_jumbo);
+        self.changed.notify(peer);
         Ok(())
-    }
-
-    /// Waits until `peer` has a path.
-    pub(crate) async fn wait_for_path(&self, peer: &NodeId) {
-        self.wait_until(|| self.route_to(peer).is_some()).await;
-    }
-
-    /// Waits until `peer` has no path.
-    pub(crate) async fn wait_for_path_loss(&self, peer: &NodeId) {
-        self.wait_until(|| self.route_to(peer).is_none()).await;
-    }
-
-    /// Waits until `peer` has had no path for `duration`.
-    pub(crate) async fn wait_for_sustained_path_loss(&self, peer: &NodeId, duration: Duration) {
-        self.wait_until_stable(duration, || self.route_to(peer).is_none()).await;
-    }
-
-    /// Waits until `peer` has been offline and without a path for `duration`.
-    pub(crate) async fn wait_for_sustained_departure(&self, peer: &NodeId, duration: Duration) {
-        self.wait_until_stable(duration, || self.departure(peer).is_some() && self.route_to(peer).is_none())
-            .await;
-    }
-
-    /// Waits until the server reports that `peer` has left.
-    pub(crate) async fn wait_for_leave(&self, peer: &NodeId) {
-        self.wait_until(|| self.departure(peer) == Some(Departure::Left)).await;
-    }
-
-    /// Waits until `peer` is back online.
-    pub(crate) async fn wait_for_rejoin(&self, peer: &NodeId) {
-        self.wait_until(|| self.departure(peer).is_none()).await;
-    }
-
-    /// Waits until `peer` is removed from the cluster.
-    pub(crate) async fn wait_for_removal(&self, peer: &NodeId) {
-        self.wait_until(|| self.departure(peer) == Some(Departure::Removed)).await;
-    }
-
-    /// Waits until `peer` restarts, which means that its process identifier differs from
-    /// `previous`. If `previous` is `None`, the first identifier that the server reports is used.
-    ///
-    /// A machine that loses power does not close its connections. To its peers, it looks the same
-    /// as a machine that is asleep, so they keep waiting for it. Once the peer comes back as a new
-    /// process, there is no point in waiting any longer.
-    pub(crate) async fn wait_for_restart(&self, peer: &NodeId, mut previous: Option<u32>) {
-        self.wait_until(|| {
-            let current = self.process(peer);
-            let is_restart = previous.is_some() && current.is_some() && current != previous;
-            previous = current.or(previous);
-            is_restart
-        })
-        .await;
     }
 
     /// Returns the process identifier that the server last reported for `peer`.
@@ -235,42 +226,22 @@ impl PathTable {
     /// Records the process identifier that the server reported for `peer`.
     pub(crate) fn set_process(&self, peer: &NodeId, process: u32) {
         let processes = &mut self.table.write().processes;
-        if processes.len() >= MAX_PEERS && !processes.contains_key(peer) {
+        if processes.len() >= self.capacity() && !processes.contains_key(peer) {
             // Each connection remembers the identifier it started with, so it still detects a
             // restart after the map is cleared.
             processes.clear();
         }
 
         if processes.insert(*peer, process) != Some(process) {
-            self.changed.notify_waiters();
+            self.changed.notify(peer);
         }
     }
 
-    /// Waits until `condition` has held continuously for `duration`.
-    async fn wait_until_stable(&self, duration: Duration, condition: impl Fn() -> bool) {
-        loop {
-            self.wait_until(&condition).await;
-            if timeout(duration, self.wait_until(|| !condition())).await.is_err() {
-                return;
-            }
-        }
-    }
-
-    /// Waits until the route to `peer` differs from `from`, and returns the new route.
-    pub(crate) async fn wait_for_route_change(&self, peer: &NodeId, from: Option<Route>) -> Option<Route> {
-        self.wait_until(|| self.route_to(peer) != from).await;
-        self.route_to(peer)
-    }
-
-    /// Waits until `condition` holds, reevaluating it whenever the table changes.
-    async fn wait_until(&self, mut condition: impl FnMut() -> bool) {
-        loop {
-            // Subscribe before checking, so that a change in between is not missed.
-            let changed = self.changed.notified();
-            if condition() {
-                return;
-            }
-            changed.await;
+    /// Forgets the process identifier of an offline peer, unless the peer is still in the table.
+    pub(crate) fn forget_process(&self, peer: &NodeId) {
+        let mut table = self.table.write();
+        if !table.peers.contains_key(&SyntheticAddr::of(peer)) {
+            table.processes.remove(peer);
         }
     }
 
@@ -285,7 +256,10 @@ impl PathTable {
     /// response would have nowhere to go and would not be retransmitted for a full second. Dropping
     /// the packet is faster, because the peer retransmits it within milliseconds.
     pub(crate) fn accept_from(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
-        self.table.write().accept_from(peer, normalize(pair))?;
+        let displaced = self.table.write().accept_from(peer, normalize(pair), self.capacity())?;
+        if let Some(displaced) = displaced {
+            self.changed.notify(&displaced);
+        }
         Ok(())
     }
 
@@ -295,7 +269,14 @@ impl PathTable {
     /// peer may still consider the old path valid and respond on it.
     pub(crate) fn remove(&self, peer: &NodeId) {
         self.table.write().remove(peer);
-        self.changed.notify_waiters();
+        self.changed.notify(peer);
+    }
+
+    /// Removes a peer that has no path, together with its validated pairs.
+    pub(crate) fn forget(&self, peer: &NodeId) {
+        self.table.write().forget(peer);
+        self.watched.lock().remove(peer);
+        self.lossy.lock().remove(peer);
     }
 
     /// Records whether the server reported the peer as offline (`Some`) or online (`None`).
@@ -305,7 +286,7 @@ impl PathTable {
         if let Some(entry) = entry {
             entry.departure = departure;
             drop(table);
-            self.changed.notify_waiters();
+            self.changed.notify(peer);
         }
     }
 
@@ -362,6 +343,7 @@ impl PathTable {
 
         // Load first, to avoid an atomic swap for every datagram.
         if !peer.is_watched.load(Ordering::Relaxed) && !peer.is_watched.swap(true, Ordering::Relaxed) {
+            self.watched.lock().insert(peer.id);
             self.activity.notify_one();
         }
 
@@ -378,11 +360,11 @@ impl PathTable {
     pub(crate) fn packet_counts(&self) -> BTreeMap<NodeId, PacketCounts> {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let table = self.table.read();
-        let watched = table.peers.values().filter(|peer| peer.is_watched.load(Ordering::Relaxed));
+        let watched = self.watched.lock();
 
         // Collecting into a `BTreeMap` would pull sorting code into the binary.
         let mut counts = BTreeMap::new();
-        for peer in watched {
+        for peer in watched.iter().filter_map(|id| table.peers.get(&SyntheticAddr::of(id))) {
             let has_data = peer.has_data.load(Ordering::Relaxed);
             counts.insert(
                 peer.id,
@@ -405,6 +387,7 @@ impl PathTable {
 
     /// Excludes a peer from [`Self::packet_counts`] until data is sent to it again.
     pub(crate) fn unwatch(&self, peer: &NodeId) {
+        self.watched.lock().remove(peer);
         if let Some(peer) = self.table.read().peers.get(&SyntheticAddr::of(peer)) {
             peer.has_data.store(false, Ordering::Relaxed);
             peer.is_watched.store(false, Ordering::Relaxed);
@@ -453,9 +436,7 @@ impl Sources<'_> {
 
     /// Returns whether `source` is a relay that this node uses through the main socket.
     pub(crate) fn is_relay(&self, source: SocketAddr) -> bool {
-        // A linear search is fine, because few peers are relayed.
-        !self.0.pairs.is_empty()
-            && self.0.pairs.keys().any(|channel| channel.socket == Socket::Main && channel.server == source)
+        self.0.relays.contains_key(&source)
     }
 
     /// Returns the peer that was validated on `pair`, provided that it currently has a route.
@@ -474,13 +455,12 @@ impl Sources<'_> {
 }
 
 impl Table {
-    fn set(&mut self, id: &NodeId, pair: CandidatePair, is_jumbo: bool) -> Result<(), PathError> {
+    fn select(&mut self, id: &NodeId, pair: CandidatePair, is_jumbo: bool) {
         let route = self.route_for(pair);
-        let peer = self.accept_from(id, pair)?;
-
-        peer.route = route;
-        peer.is_jumbo = is_jumbo;
-        Ok(())
+        if let Some(peer) = self.peers.get_mut(&SyntheticAddr::of(id)) {
+            peer.route = route;
+            peer.is_jumbo = is_jumbo;
+        }
     }
 
     /// Returns the route over `pair`. A relayed pair has no route until its channel is bound.
@@ -499,7 +479,9 @@ impl Table {
     fn set_channel(&mut self, pair: CandidatePair, channel: Option<Channel>) {
         let previous = match channel {
             Some(channel) => {
-                self.pairs.insert(channel, pair);
+                if self.pairs.insert(channel, pair).is_none() && channel.socket == Socket::Main {
+                    *self.relays.entry(channel.server).or_default() += 1;
+                }
                 self.channels.insert(pair, channel).filter(|previous| *previous != channel)
             }
             None => self.channels.remove(&pair),
@@ -507,7 +489,7 @@ impl Table {
         let Some(previous) = previous else { return };
 
         // Drop the previous channel, and update the peer's route if it was using that channel.
-        self.pairs.remove(&previous);
+        self.release_channel(previous, pair);
         if let Some(peer) = self.sources.get(&pair).and_then(|addr| self.peers.get_mut(addr))
             && peer.route == Some(Route::Relayed(previous))
         {
@@ -515,20 +497,40 @@ impl Table {
         }
     }
 
-    /// Records `pair` as validated for a peer, adding the peer to the table if necessary.
-    fn accept_from(&mut self, id: &NodeId, pair: CandidatePair) -> Result<&mut Peer, PathError> {
+    /// Removes a channel, unless it has been assigned to another pair in the meantime.
+    fn release_channel(&mut self, channel: Channel, pair: CandidatePair) {
+        if self.pairs.get(&channel) != Some(&pair) {
+            return;
+        }
+
+        self.pairs.remove(&channel);
+        if channel.socket == Socket::Main
+            && let Some(count) = self.relays.get_mut(&channel.server)
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.relays.remove(&channel.server);
+            }
+        }
+    }
+
+    /// Records `pair` as validated for a peer, adding the peer to the table if necessary. Returns
+    /// the peer that has lost the pair, if any.
+    fn accept_from(
+        &mut self,
+        id: &NodeId,
+        pair: CandidatePair,
+        capacity: usize,
+    ) -> Result<Option<NodeId>, PathError> {
         let addr = SyntheticAddr::of(id);
         match self.peers.get(&addr) {
             Some(peer) if peer.id != *id => return Err(PathError::Collision),
-            None if self.peers.len() >= MAX_PEERS => self.evict_unrouted_peer()?,
+            None if self.peers.len() >= capacity => return Err(PathError::Full),
             Some(_) | None => {}
         }
 
-        if let Some(previous) = self.sources.insert(pair, addr)
-            && previous != addr
-        {
-            self.withdraw(previous, pair);
-        }
+        let previous = self.sources.insert(pair, addr).filter(|previous| *previous != addr);
+        let displaced = previous.and_then(|previous| self.withdraw(previous, pair));
 
         let peer = self.peers.entry(addr).or_insert_with(|| Peer::new(*id));
         peer.remotes.retain(|known| *known != pair);
@@ -537,18 +539,19 @@ impl Table {
             self.sources.remove(&evicted);
         }
 
-        Ok(peer)
+        Ok(displaced)
     }
 
     /// Removes `pair` from the peer at `addr` and clears any route that used the pair.
-    fn withdraw(&mut self, addr: SyntheticAddr, pair: CandidatePair) {
+    fn withdraw(&mut self, addr: SyntheticAddr, pair: CandidatePair) -> Option<NodeId> {
         let route = self.route_for(pair);
-        if let Some(peer) = self.peers.get_mut(&addr) {
-            peer.remotes.retain(|known| *known != pair);
-            if peer.route == route {
-                peer.route = None;
-            }
+        let peer = self.peers.get_mut(&addr)?;
+
+        peer.remotes.retain(|known| *known != pair);
+        if peer.route == route {
+            peer.route = None;
         }
+        Some(peer.id)
     }
 
     fn remove(&mut self, id: &NodeId) {
@@ -557,15 +560,14 @@ impl Table {
         }
     }
 
-    /// Evicts a peer that has no path.
-    fn evict_unrouted_peer(&mut self) -> Result<(), PathError> {
-        let unrouted = self.peers.iter().find(|(_, peer)| peer.route.is_none()).map(|(addr, _)| *addr);
-        let peer = unrouted.and_then(|addr| self.peers.remove(&addr)).ok_or(PathError::Full)?;
+    fn forget(&mut self, id: &NodeId) {
+        let addr = SyntheticAddr::of(id);
+        let Some(peer) = self.peers.get(&addr).filter(|peer| peer.id == *id) else { return };
 
-        for remote in peer.remotes {
-            self.sources.remove(&remote);
+        for remote in &peer.remotes {
+            self.sources.remove(remote);
         }
-        Ok(())
+        self.peers.remove(&addr);
     }
 }
 

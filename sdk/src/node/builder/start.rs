@@ -239,7 +239,7 @@ impl Builder {
         let of_token = token.as_ref().and_then(JoinToken::fingerprint);
         let pins: Pins = self.fingerprints.iter().copied().chain(of_token).collect();
         let (mux, stun) = bind(&key, bind_addr, sealed, &egress).map_err(|e| io(&e))?;
-        let allowlist = Arc::new(PeerAllowlist::default());
+        let allowlist = Arc::new(PeerAllowlist::new(mux.paths().capacity()));
         let (quic, acceptor) =
             Quic::start(Arc::clone(&mux), &key, Arc::clone(&allowlist), self.quic).map_err(|e| io(&e))?;
         let trust = (pins, SecretTrust::new(cluster.clone(), &secrets));

@@ -1,5 +1,10 @@
 //! Tests of the path table.
 
+use std::pin::pin;
+
+use futures_util::FutureExt as _;
+use meetpoint_io::time::timeout;
+
 use super::*;
 
 fn node(number: u16) -> NodeId {
@@ -74,7 +79,7 @@ async fn another_process_is_a_restart() {
     for number in 2..u16::MAX {
         paths.set_process(&node(number), 1);
     }
-    assert!(paths.table.read().processes.len() <= MAX_PEERS);
+    assert!(paths.table.read().processes.len() <= paths.capacity());
 }
 
 #[test]
@@ -108,6 +113,7 @@ fn relayed_path_uses_a_channel() {
     paths.set(&peer, pair).unwrap();
     paths.set_channel(pair, None);
     assert_eq!((paths.route_to(&peer), relayed(0x4000)), (None, None));
+    assert!(!paths.sources().is_relay(server));
 }
 
 #[test]
@@ -140,8 +146,8 @@ fn equivalent_addresses_are_normalised() {
 
 #[test]
 fn the_table_is_bounded_and_fails_closed() {
-    let paths = PathTable::default();
-    for number in 0..u16::try_from(MAX_PEERS).unwrap() {
+    let paths = PathTable::new(10);
+    for number in 0..u16::try_from(paths.capacity()).unwrap() {
         paths.set(&node(number), CandidatePair::main(remote(number))).unwrap();
     }
     assert_eq!(paths.set(&node(u16::MAX), CandidatePair::main(remote(65_000))), Err(PathError::Full));
@@ -157,9 +163,11 @@ fn the_table_is_bounded_and_fails_closed() {
     assert_eq!(paths.set(&twin, CandidatePair::main(remote(65_001))), Err(PathError::Collision));
     assert_eq!(paths.route_to(&twin), None);
     paths.remove(&twin);
+    paths.forget(&twin);
     assert!(paths.route_to(&node(7)).is_some());
 
     paths.remove(&node(8));
+    paths.forget(&node(8));
     assert_eq!(paths.set(&node(u16::MAX), CandidatePair::main(remote(65_002))), Ok(()));
     assert_eq!(heard(&paths, [8]), [0; 0]);
     assert_eq!(paths.set(&node(8), CandidatePair::main(remote(8))), Err(PathError::Full));
@@ -175,4 +183,36 @@ fn only_synthetic_addresses_are_peers() {
     for other in [remote(1), SocketAddr::new(addr.ip(), 2), "[fd00::1]:1".parse().unwrap()] {
         assert_eq!(paths.route(other, 0), None, "{other}");
     }
+}
+
+#[test]
+fn a_peer_that_loses_its_address_to_another_is_notified() {
+    let paths = PathTable::default();
+    let old = node(1);
+    paths.set(&old, CandidatePair::main(remote(1))).unwrap();
+    let mut lost = pin!(paths.wait_for_path_loss(&old));
+    assert!(lost.as_mut().now_or_never().is_none());
+
+    paths.set(&node(2), CandidatePair::main(remote(1))).unwrap();
+    assert!(lost.now_or_never().is_some());
+}
+
+#[test]
+fn a_forgotten_peer_leaves_nothing_behind() {
+    let paths = PathTable::default();
+    let peer = node(1);
+    paths.set_process(&peer, 1);
+    paths.set(&peer, CandidatePair::main(remote(1))).unwrap();
+    paths.route(SyntheticAddr::of(&peer).socket_addr(), 0).unwrap();
+    assert_eq!(paths.packet_counts().len(), 1);
+
+    paths.remove(&peer);
+    paths.forget_process(&peer);
+    assert_eq!(paths.process(&peer), Some(1), "a connection may still wait for the peer");
+
+    paths.forget(&peer);
+    paths.forget_process(&peer);
+    let table = paths.table.read();
+    assert!(table.peers.is_empty() && table.sources.is_empty() && table.processes.is_empty());
+    assert!(paths.watched.lock().is_empty());
 }
