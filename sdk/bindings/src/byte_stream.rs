@@ -1,8 +1,9 @@
 //! The TCP-like stream of `dial` and `listen`, in a form that threads or tasks can share.
 
+use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use meetpoint::{Connection, LINGER_EXPIRED, OwnedReadHalf, OwnedWriteHalf};
@@ -68,9 +69,15 @@ impl ByteStream {
     /// # Errors
     /// Fails if the connection closed before EOF.
     pub async fn read_up_to(&self, max_bytes: usize) -> Result<Vec<u8>, Failure> {
-        let mut data = Vec::with_capacity(max_bytes);
-        self.reader.lock().await.read_buf(&mut data).await.map_err(|error| Failure::of_stream(&error))?;
-        Ok(data)
+        let mut reader = self.reader.lock().await;
+
+        // The buffer only exists during a poll, so that an idle stream holds none.
+        let reading = poll_fn(|cx| {
+            let mut data = Vec::<u8>::with_capacity(max_bytes);
+            let read = ready!(pin!(reader.read_buf(&mut data)).poll(cx));
+            Poll::Ready(read.map(|_| data))
+        });
+        reading.await.map_err(|error| Failure::of_stream(&error))
     }
 
     /// Queues `data`, even if the future is dropped. The future completes when the SDK has accepted

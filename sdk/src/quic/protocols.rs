@@ -69,6 +69,8 @@ pub(super) struct Protocols {
     queues: Mutex<Queues>,
     endpoint: Endpoint,
     settings: ServerSettings,
+    /// The results of [`Self::config_for`], which connections share. This is locked after `queues`.
+    configs: Mutex<Vec<(PathProfile, ServerConfig)>>,
     is_stopped: AtomicBool,
     rejects_default: AtomicBool,
 }
@@ -79,6 +81,7 @@ impl Protocols {
             queues: Mutex::default(),
             endpoint,
             settings,
+            configs: Mutex::default(),
             is_stopped: AtomicBool::new(false),
             rejects_default: AtomicBool::new(false),
         }
@@ -133,6 +136,7 @@ impl Protocols {
 
     /// Offers these protocols in the next handshakes.
     fn offer(&self, queues: &Queues) {
+        self.configs.lock().clear();
         if queues.is_empty() {
             return self.endpoint.set_server_config(None);
         }
@@ -149,9 +153,21 @@ impl Protocols {
             return None;
         }
 
-        let protocols = self.names(&self.queues.lock());
+        let queues = self.queues.lock();
+        let mut configs = self.configs.lock();
+        if let Some((_, config)) = configs.iter().find(|(known, _)| *known == path) {
+            return Some(config.clone());
+        }
+
         // Without a name, TLS would take any protocol.
-        (!protocols.is_empty()).then(|| self.settings.config(protocols, path).ok())?
+        let protocols = self.names(&queues);
+        if protocols.is_empty() {
+            return None;
+        }
+
+        let config = self.settings.config(protocols, path).ok()?;
+        configs.push((path, config.clone()));
+        Some(config)
     }
 
     /// Puts a connection into its protocol's queue.

@@ -18,6 +18,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use futures_util::FutureExt as _;
 use futures_util::future::{AbortHandle, abortable};
 use meetpoint_io::time::{Instant as RuntimeInstant, Sleep, sleep_until};
 use quinn::udp::{EcnCodepoint, Transmit};
@@ -179,12 +180,13 @@ impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
         let writable = Arc::clone(&socket).create_io_poller();
         let mut task =
             Task { future, writable, socket: Arc::clone(&socket), runtimes: Arc::clone(&self.runtimes) };
-        let batching = BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx)));
+        // Without the box, each enclosing future would reserve room for a copy of this one.
+        let batching = Box::pin(BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx))));
         let (running, abort) =
             abortable(async move { last_packet::repeat_after(batching, &hurry, &*socket).await });
 
         let _ = SPAWNED.try_with(|slot| slot.set(Some(abort)));
-        self.runtimes.spawn_movable(Box::pin(async { running.await.unwrap_or_default() }));
+        self.runtimes.spawn_movable(Box::pin(running.map(Result::unwrap_or_default)));
     }
 
     #[cfg(not(target_family = "wasm"))]

@@ -11,10 +11,16 @@ use std::task::{Poll, ready};
 
 use quinn::udp::{BATCH_SIZE, RecvMeta};
 
+/// A node reads one batch at a time until this many reads in a row have returned data. The slots
+/// for more take up to 2 MiB, which a node with little traffic never needs.
+const READS_BEFORE_GROWTH: usize = 32;
+
 /// The batches that have been read from a socket, and the position of the next packet in them.
 pub(super) struct Unbatcher {
     /// One slot of equal size for each batch.
     slots: Box<[u8]>,
+    slot_len: usize,
+    consecutive_reads: usize,
     batches: [RecvMeta; BATCH_SIZE],
     batch_count: usize,
     next_batch: usize,
@@ -24,7 +30,9 @@ pub(super) struct Unbatcher {
 impl Unbatcher {
     pub(super) fn new(max_batch_len: usize) -> Self {
         Self {
-            slots: vec![0; max_batch_len * BATCH_SIZE].into(),
+            slots: vec![0; max_batch_len].into(),
+            slot_len: max_batch_len,
+            consecutive_reads: 0,
             batches: [RecvMeta::default(); BATCH_SIZE],
             batch_count: 0,
             next_batch: 0,
@@ -42,13 +50,20 @@ impl Unbatcher {
         metas: &mut [RecvMeta],
         receive: impl FnOnce(&mut [IoSliceMut<'_>], &mut [RecvMeta]) -> Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
-        let slot_len = self.slots.len() / BATCH_SIZE;
+        let slot_len = self.slot_len;
         if self.next_batch == self.batch_count {
+            let reads = std::mem::take(&mut self.consecutive_reads);
+            if reads == READS_BEFORE_GROWTH && self.slots.len() < slot_len * BATCH_SIZE {
+                self.slots = vec![0; slot_len * BATCH_SIZE].into();
+            }
+
+            let count = self.slots.len() / slot_len;
             let mut slots = self.slots.chunks_mut(slot_len);
             let mut slots: [IoSliceMut<'_>; BATCH_SIZE] =
                 std::array::from_fn(|_| IoSliceMut::new(slots.next().unwrap_or_default()));
 
-            self.batch_count = ready!(receive(&mut slots, &mut self.batches))?;
+            self.batch_count = ready!(receive(&mut slots[..count], &mut self.batches[..count]))?;
+            self.consecutive_reads = reads.saturating_add(1);
             self.next_batch = 0;
         }
 
@@ -115,9 +130,23 @@ mod tests {
     }
 
     #[test]
+    fn occasional_packets_need_only_one_slot() {
+        let mut unbatcher = Unbatcher::new(16);
+
+        for _ in 0..2 * READS_BEFORE_GROWTH {
+            assert_eq!(next_packets(&mut unbatcher, &[("a", 1)]), ["a"]);
+            assert!(next_packets(&mut unbatcher, &[]).is_empty());
+        }
+        assert_eq!(unbatcher.slots.len(), 16);
+    }
+
+    #[test]
     #[cfg(target_os = "linux")]
     fn empty_batches_are_counted_and_long_packets_are_truncated() {
         let mut unbatcher = Unbatcher::new(16);
+        for _ in 0..READS_BEFORE_GROWTH {
+            next_packets(&mut unbatcher, &[("a", 1)]);
+        }
 
         assert_eq!(next_packets(&mut unbatcher, &[("", 0), ("aaaaaabb", 6), ("c", 1)]), ["", "aaaa"]);
         assert_eq!(next_packets(&mut unbatcher, &[]), ["bb", "c"]);
