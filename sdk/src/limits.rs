@@ -20,6 +20,11 @@ struct Record {
 }
 
 impl LimitLog {
+    /// Returns each limit that has been reached, and how often.
+    pub(crate) fn counts(&self) -> Vec<(Limit, u64)> {
+        self.0.lock().iter().map(|(limit, record)| (*limit, record.count)).collect()
+    }
+
     /// Counts that `limit` was reached, and logs a rate-limited warning.
     pub(crate) fn reached(&self, limit: Limit) {
         let count = self.0.lock().entry(limit).or_default().add(Instant::now());

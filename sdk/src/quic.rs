@@ -137,9 +137,10 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// When a node that ends repeats the packets that close its connections.
 const CLOSE_REPEAT_DELAY: Duration = Duration::from_millis(10);
 
-/// Handshakes of accepted connections in progress. This leaves room for those that a peer has
-/// abandoned, which keep their place until they time out.
-const MAX_HANDSHAKES: usize = 256;
+/// Incoming handshakes that wait for their turn. Further peers have to repeat their first packet.
+const MAX_WAITING_HANDSHAKES: usize = 2048;
+/// The packets that are kept for all of these handshakes together.
+const MAX_WAITING_BYTES: u64 = 16 << 20;
 /// The packets that are kept for a handshake while it waits for its turn.
 const MAX_WAITING_HANDSHAKE_BYTES: u64 = 64 << 10;
 
@@ -225,7 +226,7 @@ impl Quic {
             runtimes: Arc::clone(&runtimes),
         });
         let endpoint = Endpoint::new_with_abstract_socket(config, None, Arc::<Mux>::clone(&mux), runtime)?;
-        let protocols = Arc::new(Protocols::new(endpoint.clone(), settings));
+        let protocols = Arc::new(Protocols::new(endpoint.clone(), Arc::clone(&mux), settings));
         let acceptor = Acceptor::new(endpoint.clone(), Arc::clone(&paths), allowlist, Arc::clone(&protocols));
         let budget = Arc::new(Budget::new(limits.receive, Arc::clone(&mux.limits)));
         let quic = Self {
@@ -256,6 +257,11 @@ impl Quic {
         adopt: impl Fn(Accepted) -> Option<T> + Send + Sync + 'static,
     ) -> Result<Accepting<T>, ProtocolError> {
         self.protocols.accept(protocol, backlog, adopt)
+    }
+
+    /// Applies the limit of an accept queue to `waiting` connections that are held elsewhere.
+    pub(crate) fn may_queue(&self, waiting: usize) -> bool {
+        protocols::may_queue(&self.mux, waiting, ACCEPT_QUEUE)
     }
 
     /// Connects to `peer`, over the path that it has at each moment.
@@ -438,7 +444,8 @@ impl ServerSettings {
             .transport_config(Arc::new(transport))
             .validation_token_config(tokens)
             .migration(false)
-            .max_incoming(MAX_HANDSHAKES)
+            .max_incoming(MAX_WAITING_HANDSHAKES)
+            .incoming_buffer_size_total(MAX_WAITING_BYTES)
             .incoming_buffer_size(MAX_WAITING_HANDSHAKE_BYTES);
         Ok(config)
     }

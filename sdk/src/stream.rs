@@ -75,7 +75,7 @@ pub struct Listener {
 impl Listener {
     /// Waits for the next incoming stream and returns it together with the peer's identity.
     ///
-    /// Up to 1,024 streams can be waiting to be accepted.
+    /// Up to 1,024 streams can be waiting to be accepted, plus one for each peer after the first.
     ///
     /// # Errors
     ///

@@ -96,7 +96,7 @@ fn hold(shared: &Arc<Mutex<Early>>, dialer: &Dialer, connection: Connection) -> 
     let session = SessionInfo::of(&connection.state().quic);
     if session.is_some_and(|session| session.protocol == PING_PROTOCOL.as_bytes()) {
         dialer.background.spawn("ping", async move { while connection.accept_uni().await.is_ok() {} });
-    } else if early.connections.len() >= ACCEPT_QUEUE {
+    } else if !dialer.quic.may_queue(early.connections.len()) {
         connection.state().close(CLOSE_BUSY, BUSY);
     } else {
         dialer.background.spawn("unaccepted connection", reject_when_due(Arc::clone(shared), &connection));

@@ -167,8 +167,9 @@ impl Protocol {
     /// shut down.
     ///
     /// Use [`Connection::peer`] or [`Connection::peer_name`] to identify the peer. Up to 64
-    /// connections can be waiting to be accepted. While that queue is full, new connections are
-    /// closed, and the close reason tells the peer that this node is busy.
+    /// connections can be waiting to be accepted, plus one for each peer after the first. While
+    /// that queue is full, new connections are closed, and the close reason tells the peer that
+    /// this node is busy.
     ///
     /// # Cancel safety
     ///

@@ -7,7 +7,7 @@ use super::permit::STREAM_PREFIX;
 use super::protocol::Protocol;
 use crate::quic::ProtocolError;
 
-/// Maximum number of incoming streams that can wait to be accepted.
+/// Maximum number of incoming streams that can wait to be accepted, if the node has one peer.
 const BACKLOG: usize = 1024;
 /// Maximum length of a service name, which becomes part of the protocol name.
 const MAX_SERVICE_LEN: usize = 200;

@@ -115,8 +115,14 @@ impl Driver {
         }
         let Some(options) = self.parts.servers.get(server).cloned() else { return };
         let polling_first = std::mem::take(&mut self.is_websocket_mute);
-        let (channel, task) =
-            Channel::open(options, polling_first, self.channel_number, self.control_events.clone());
+        let max_peers = self.parts.mux.paths().max_peers();
+        let (channel, task) = Channel::open(
+            options,
+            polling_first,
+            max_peers,
+            self.channel_number,
+            self.control_events.clone(),
+        );
         self.spawn("control channel", task);
         self.channel = Some(channel);
     }
@@ -128,6 +134,7 @@ impl Driver {
 
         if self.channel.as_ref().is_some_and(|channel| !channel.send(message)) {
             // The channel is stuck. To the agent it is closed.
+            self.parts.mux.limits.reached(Limit::ControlQueue);
             self.channel = None;
             self.channel_number += 1;
             self.feed(Input::ControlClosed);

@@ -104,8 +104,8 @@ impl Node {
     /// Waits for the next incoming connection, or returns `None` if the node has shut down.
     ///
     /// This method returns connections that peers open with [`Node::connect`] or
-    /// [`Node::connect_when_present`]. Up to 64 of them can be waiting to be accepted. While that
-    /// queue is full, new connections are closed.
+    /// [`Node::connect_when_present`]. Up to 64 of them can be waiting to be accepted, plus one for
+    /// each peer after the first. While that queue is full, new connections are closed.
     ///
     /// Until you call this method for the first time, a connection waits for at most 10 seconds and
     /// is then rejected. Ten seconds after the first [`Node::listen`], it is rejected immediately.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_agent::Limit;
 use meetpoint_io::time::timeout;
 use meetpoint_proto::NodeId;
 use quinn::{Connection, ConnectionError, Endpoint, Incoming, ServerConfig};
@@ -13,12 +14,18 @@ use super::allowlist::PeerAllowlist;
 use super::error::CLOSE_WRONG_PATH;
 use super::protocols::Protocols;
 use super::raw_key;
-use super::{HANDSHAKE_TIMEOUT, MAX_HANDSHAKES, PathProfile};
+use super::{HANDSHAKE_TIMEOUT, PathProfile};
 use crate::socket::batch::with_spawned_task;
 use crate::socket::paths::PathTable;
 
 /// Longer than the peer's limit: it counts as connected one flight earlier, and after losses QUIC repeats that flight only seconds later.
 const ACCEPT_TIMEOUT: Duration = HANDSHAKE_TIMEOUT.saturating_mul(3);
+
+/// A node runs one handshake at a time for this many of its `max_peers`.
+const PEERS_PER_HANDSHAKE: usize = 16;
+/// The lowest limit on concurrent handshakes. It leaves room for those that a peer has abandoned,
+/// which keep their place until they time out.
+const MIN_HANDSHAKES: usize = 256;
 
 /// Takes peers' connections.
 #[derive(Debug)]
@@ -64,10 +71,15 @@ impl Acceptor {
     /// The next connection whose peer has proved an admitted key on a path of its own; `None`
     /// when the endpoint is closed. Cancelling loses nothing.
     pub(crate) async fn accept(&mut self) -> Option<(NodeId, Connection)> {
+        let max_handshakes = (self.paths.max_peers() / PEERS_PER_HANDSHAKE).max(MIN_HANDSHAKES);
+
         loop {
             tokio::select! {
-                incoming = self.endpoint.accept(), if self.handshakes.len() < MAX_HANDSHAKES => {
+                incoming = self.endpoint.accept(), if self.handshakes.len() < max_handshakes => {
                     self.begin(incoming?);
+                    if self.handshakes.len() == max_handshakes {
+                        self.protocols.mux.limits.reached(Limit::Handshakes);
+                    }
                 }
                 Some(ended) = self.handshakes.join_next() => {
                     match ended.map_err(AcceptError::from).flatten() {

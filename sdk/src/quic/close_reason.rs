@@ -71,7 +71,7 @@ pub enum CloseReason {
     #[error("the peer was removed from the cluster")]
     PeerRemoved,
     /// The peer's accept queue or receive budget was full.
-    #[error("the peer is too busy to accept another connection")]
+    #[error("the peer is too busy to accept another connection (limit `accept_queue` or `receive_budget`)")]
     PeerBusy,
     /// The peer's application does not accept this kind of connection.
     #[error("the peer's application did not accept the connection; if it uses `listen`, call `dial`")]

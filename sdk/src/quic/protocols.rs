@@ -8,6 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use meetpoint_agent::Limit;
 use meetpoint_proto::NodeId;
 use parking_lot::Mutex;
 use quinn::{Connection, Endpoint, ServerConfig};
@@ -17,11 +18,12 @@ use tokio::sync::mpsc;
 use super::error::{CLOSE_BUSY, CLOSE_NOT_ACCEPTED};
 use super::phrases::{BUSY, NOT_ACCEPTED};
 use super::{DEFAULT_PROTOCOL, PING_PROTOCOL, PathProfile, ServerSettings, SessionInfo, close};
+use crate::socket::mux::Mux;
 
 /// Protocols that one node accepts at a time, those of its own included. A name has to be found in each handshake.
 const MAX_PROTOCOLS: usize = 32;
 
-/// Connections of one protocol that wait until they are accepted. Each is some 100 kilobytes at most.
+/// Connections of one protocol that wait until they are accepted, if the node has one peer.
 pub(crate) const ACCEPT_QUEUE: usize = 64;
 
 /// Longest name (RFC 7301, section 3.1).
@@ -68,6 +70,7 @@ impl fmt::Debug for Enqueue {
 pub(super) struct Protocols {
     queues: Mutex<Queues>,
     endpoint: Endpoint,
+    pub(super) mux: Arc<Mux>,
     settings: ServerSettings,
     /// The results of [`Self::config_for`], which connections share. This is locked after `queues`.
     configs: Mutex<Vec<(PathProfile, ServerConfig)>>,
@@ -76,10 +79,11 @@ pub(super) struct Protocols {
 }
 
 impl Protocols {
-    pub(super) fn new(endpoint: Endpoint, settings: ServerSettings) -> Self {
+    pub(super) fn new(endpoint: Endpoint, mux: Arc<Mux>, settings: ServerSettings) -> Self {
         Self {
             queues: Mutex::default(),
             endpoint,
+            mux,
             settings,
             configs: Mutex::default(),
             is_stopped: AtomicBool::new(false),
@@ -104,8 +108,13 @@ impl Protocols {
         if queues.len() >= MAX_PROTOCOLS {
             return Err(ProtocolError::TooMany);
         }
-        let (sender, connections) = mpsc::channel(backlog);
+        let (sender, connections) = mpsc::channel(backlog + self.mux.paths().capacity());
+        let mux = Arc::clone(&self.mux);
         let enqueue = move |(peer, connection): Accepted| {
+            if !may_queue(&mux, sender.max_capacity() - sender.capacity(), backlog) {
+                return close(&connection, CLOSE_BUSY, BUSY);
+            }
+
             let Ok(place) = sender.try_reserve() else { return close(&connection, CLOSE_BUSY, BUSY) };
             if let Some(adopted) = adopt((peer, connection)) {
                 place.send(adopted);
@@ -191,6 +200,18 @@ impl Protocols {
     pub(super) fn is_stopped(&self) -> bool {
         self.is_stopped.load(Relaxed)
     }
+}
+
+/// Returns whether a queue of `waiting` connections has room, and reports the limit if it has none.
+///
+/// Each peer after the first adds one place to `backlog`. All peers of a hub can therefore connect
+/// at the same moment, but a few peers cannot queue thousands of connections.
+pub(super) fn may_queue(mux: &Mux, waiting: usize, backlog: usize) -> bool {
+    let has_room = waiting < backlog + mux.paths().peer_count().saturating_sub(1);
+    if !has_room {
+        mux.limits.reached(Limit::AcceptQueue);
+    }
+    has_room
 }
 
 /// The connections of one protocol. Dropping it ends the protocol at this node; connections that were taken stay.

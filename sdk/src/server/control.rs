@@ -19,9 +19,11 @@ mod platform;
 
 pub(crate) use platform::probe_server;
 
-/// The capacity of the outgoing queue. The agent only sends a few messages at a time, so a full
-/// queue means that the channel is stuck.
+/// The capacity of the outgoing queue, apart from the places for peers. A full queue means that the
+/// channel is stuck.
 const OUTGOING_QUEUE: usize = 256;
+/// A change of the network can cause a request and a report for every peer at the same moment.
+const OUTGOING_PER_PEER: usize = 2;
 
 /// An event that a channel reports to the driver.
 #[derive(Debug)]
@@ -63,10 +65,11 @@ impl Channel {
     pub(crate) fn open(
         options: OpenOptions,
         polling_first: bool,
+        max_peers: usize,
         channel_id: u64,
         events: mpsc::Sender<(u64, ControlEvent)>,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
-        let (outgoing, messages) = mpsc::channel(OUTGOING_QUEUE);
+        let (outgoing, messages) = mpsc::channel(OUTGOING_QUEUE + OUTGOING_PER_PEER * max_peers);
 
         let task = async move {
             let open_error = platform::run(&options, polling_first, messages, channel_id, &events).await;

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
-use meetpoint_agent::{Channel, Socket as Base, StreamId};
+use meetpoint_agent::{Channel, Limit, Socket as Base, StreamId};
 use meetpoint_proto::stun::is_stun;
 use meetpoint_proto::{NodeId, addr};
 use meetpoint_stun::{CHANNEL_HEADER_LEN, read_channel_data};
@@ -72,8 +72,10 @@ use stats::Counters;
 pub use stats::SocketStats;
 use unbatch::Unbatcher;
 
-/// STUN messages waiting for the driver. A punch is tens of them; a flood is dropped here.
-const STUN_QUEUE: usize = 256;
+/// The queue of STUN messages for the driver has one place for this many of the node's `max_peers`.
+const PEERS_PER_QUEUED_STUN: usize = 4;
+/// The smallest capacity of that queue. Punching one hole takes tens of messages.
+const MIN_STUN_QUEUE: usize = 256;
 
 /// Failed reads in a row before the socket yields; each consumed one queued error.
 const MAX_FAILED_READS: usize = 32;
@@ -132,7 +134,8 @@ impl Mux {
         paths: Arc<PathTable>,
         egress: Arc<Egress>,
     ) -> Result<(Arc<Self>, mpsc::Receiver<StunDatagram>), BindError> {
-        let (sender, receiver) = mpsc::channel(STUN_QUEUE);
+        let (sender, receiver) =
+            mpsc::channel((paths.max_peers() / PEERS_PER_QUEUED_STUN).max(MIN_STUN_QUEUE));
         let v4 = Family::bind(addrs.v4.into())?;
         let v6 = match addrs.v6 {
             Some(addr) if host_has_ipv6() => Some(Family::bind(addr.into())?),
@@ -474,6 +477,9 @@ impl Mux {
     fn pass_stun(&self, message: StunDatagram) {
         if self.stun.try_send(message).is_err() {
             count(&self.counters.stun_dropped, 1);
+            if !self.stun.is_closed() {
+                self.limits.reached(Limit::CheckQueue);
+            }
         }
     }
 

@@ -17,6 +17,14 @@ pub enum Limit {
     RelayedPeers,
     /// The received data that the application has not read yet.
     ReceiveBudget,
+    /// The connections of one protocol or service that wait to be accepted.
+    AcceptQueue,
+    /// The incoming handshakes in progress.
+    Handshakes,
+    /// The received connectivity checks that wait to be processed.
+    CheckQueue,
+    /// The messages that wait to be sent to the server.
+    ControlQueue,
 }
 
 impl Limit {
@@ -29,6 +37,10 @@ impl Limit {
             Self::Cpu => "cpu",
             Self::RelayedPeers => "relayed_peers",
             Self::ReceiveBudget => "receive_budget",
+            Self::AcceptQueue => "accept_queue",
+            Self::Handshakes => "handshakes",
+            Self::CheckQueue => "check_queue",
+            Self::ControlQueue => "control_queue",
         }
     }
 
@@ -46,6 +58,10 @@ impl Limit {
                  `--relay-peers` or `--relay-allocations`"
             }
             Self::ReceiveBudget => "peers must wait; read or close unused streams, or raise `receive_budget`",
+            Self::AcceptQueue => "new connections are closed; call `accept` in a loop that does not block",
+            Self::Handshakes => "new connections must wait; add CPU capacity, or raise `max_peers`",
+            Self::CheckQueue => "connectivity checks are dropped; add CPU capacity, or raise `max_peers`",
+            Self::ControlQueue => "the server is not reading this node's messages, so the node reconnects",
         }
     }
 }

@@ -75,15 +75,19 @@ async fn connection_survives_a_flood_of_stray_datagrams() {
 
 #[tokio::test]
 async fn stun_beyond_the_queue_is_dropped_and_counted() {
-    const DATAGRAM_COUNT: u64 = 400;
+    const BURST: u64 = 64;
     let (a, b) = (Node::new(1), Node::new(2));
-    for sent in 1..=DATAGRAM_COUNT {
+    let capacity = u64::try_from(b.stun.max_capacity()).unwrap();
+
+    for sent in 1..=capacity + BURST {
         a.mux.send_to(b.addr(), &stun(7, 20), None).unwrap();
-        wait_until("the message is counted", || b.stats().stun == sent).await;
+        if sent.is_multiple_of(BURST) {
+            wait_until("the messages are counted", || b.stats().stun == sent).await;
+        }
     }
-    let waiting = u64::try_from(b.stun.len()).unwrap();
-    assert!(waiting < DATAGRAM_COUNT, "the queue is bounded");
-    assert_eq!(b.stats().stun_dropped, DATAGRAM_COUNT - waiting);
+
+    assert_eq!(b.stats().stun_dropped, BURST);
+    assert_eq!(b.mux.limits.counts(), [(meetpoint_agent::Limit::CheckQueue, BURST)]);
 }
 
 #[tokio::test]

@@ -87,6 +87,13 @@ async fn protocols_and_their_queues_are_bounded() {
         matches!(&refused, ConnectionError::ApplicationClosed(close) if close.error_code == CLOSE_BUSY),
         "{refused}"
     );
+    assert_eq!(b.mux.limits.counts(), [(meetpoint_agent::Limit::AcceptQueue, 1)]);
+
+    // Another peer adds a place.
+    let third = Node::new(3);
+    b.paths.set(&third.id, meetpoint_agent::CandidatePair::main(third.addr())).unwrap();
+    assert!(b.may_queue(64) && !b.may_queue(65));
+
     let _other = connect(&[2]).await;
     assert!(timeout(STEP_TIMEOUT, held[1].next()).await.unwrap().is_some());
     assert!(waiting.iter().all(|connection| connection.close_reason().is_none()));
