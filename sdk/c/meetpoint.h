@@ -172,6 +172,7 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  * - Durations in seconds: `start_timeout`, `give_up_after`, `path_loss_timeout`, `linger`,
  *   `datagram_max_age`, `detours`
  * - Sizes in bytes: `receive_budget`, `receive_budget_per_peer`
+ * - Peers that can be connected at the same time: `max_peers`
  * - Concurrent streams that a peer can open on one connection: `max_streams`
  * - Names to register before peers can see the node: `listen` (a service), `protocol`. Get their
  *   handles with meetpoint_node_listen() and meetpoint_node_protocol().
@@ -259,6 +260,16 @@ meetpoint_status meetpoint_node_leave(const meetpoint_node *node);
  * closed before the peer had acknowledged all of its streams. The error message contains one
  * line for each such connection. */
 meetpoint_status meetpoint_node_check_delivery(const meetpoint_node *node);
+
+#define MEETPOINT_LIMIT_NAME_SIZE 64
+
+/* Lists the limits that the node has reached, such as "max_peers". Writes the name of the entry at
+ * `index` to `name`, and how often that limit was reached to `count`. The first index is 0. After
+ * the last entry, the name is empty and the count is 0.
+ *
+ * `name` is a buffer of `size` bytes. MEETPOINT_LIMIT_NAME_SIZE is enough for every name. */
+meetpoint_status meetpoint_node_limits_reached(const meetpoint_node *node, size_t index, char *name, size_t size,
+                                               uint64_t *count);
 
 /* Frees the node. If the node has not left the cluster, it shuts down without notifying the
  * server. Like meetpoint_node_leave(), this blocks while connections send their remaining data.

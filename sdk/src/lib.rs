@@ -242,6 +242,7 @@ pub mod coordination {
 
 /// Paths, statistics and NAT detection.
 pub mod diagnostics {
+    pub use meetpoint_agent::Limit;
     pub use meetpoint_proto::explain::RelayLimit;
     pub use meetpoint_proto::wire::StunServer;
     pub use meetpoint_proto::{NatBehavior, NatDepth};

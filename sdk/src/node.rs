@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use meetpoint_agent::Limit;
 use meetpoint_proto::wire::{MemberReport, Offer};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId, Reachability};
 use parking_lot::Mutex;
@@ -576,6 +577,24 @@ impl Node {
     #[must_use]
     pub fn socket_stats(&self) -> SocketStats {
         self.mux.stats()
+    }
+
+    /// Returns each limit that this node has reached since it started, and how often.
+    ///
+    /// The node also logs a warning for each limit, at most once per minute.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # fn example(node: meetpoint::Node) {
+    /// for (limit, count) in node.limits_reached() {
+    ///     println!("reached {} {count} times: {}", limit.name(), limit.advice());
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn limits_reached(&self) -> Vec<(Limit, u64)> {
+        self.mux.limits.counts()
     }
 
     pub(crate) fn dialer(&self) -> &Dialer {

@@ -146,6 +146,17 @@ pub(crate) struct NodeArgs {
     /// The node sends no UDP traffic until the server wakes it up for an incoming connection.
     #[arg(long, env = "MEETPOINT_DORMANT", help_heading = heading::NETWORK)]
     pub(crate) dormant: bool,
+    /// Maximum number of peers that can be connected at the same time.
+    ///
+    /// Defaults to 16,384.
+    #[arg(
+        long,
+        env = "MEETPOINT_MAX_PEERS",
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = heading::NETWORK
+    )]
+    pub(crate) max_peers: Option<u32>,
     /// Cluster to join.
     ///
     /// Defaults to the cluster in the audience of the pass, or else to `default`.

@@ -168,6 +168,17 @@ pub(crate) struct UpArgs {
         help_heading = heading::NETWORK
     )]
     pub(crate) receive_budget: Option<u32>,
+    /// Maximum number of peers that can be connected at the same time.
+    ///
+    /// Defaults to 16,384.
+    #[arg(
+        long,
+        env = "MEETPOINT_MAX_PEERS",
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = heading::NETWORK
+    )]
+    pub(crate) max_peers: Option<u32>,
     /// Keep retrying instead of exiting if the cluster rejects this machine.
     ///
     /// The first retry happens after one minute, and the interval then increases up to one hour.

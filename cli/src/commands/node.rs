@@ -122,6 +122,9 @@ pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
     });
     builder = discover(builder, args);
     builder = args.seeds_of.iter().fold(builder, meetpoint::Builder::seeds_of);
+    if let Some(peers) = args.max_peers {
+        builder = builder.max_peers(peers as usize);
+    }
     if let Some(limit) = args.give_up_after {
         builder = builder.give_up_after(limit);
     }

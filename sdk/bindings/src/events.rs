@@ -1,8 +1,9 @@
-//! Converts events and peers to JSON.
+//! Converts events, peers and counters to JSON.
 //!
 //! Times are in seconds. The field `class_` ends with an underscore, because `class` is a keyword
 //! in other languages.
 
+use meetpoint::diagnostics::Limit;
 use meetpoint::{Event, Peer, Refusal};
 use serde_json::{Value, json};
 
@@ -60,4 +61,10 @@ fn peer(peer: &Peer) -> Value {
 #[must_use]
 pub fn refusal(refusal: &Refusal) -> Value {
     json!({ "code": refusal.code, "hint": refusal.hint })
+}
+
+/// Converts the limits that a node has reached to an object with a count for each name.
+#[must_use]
+pub fn limits(reached: &[(Limit, u64)]) -> Value {
+    reached.iter().map(|(limit, count)| (limit.name(), *count)).collect()
 }

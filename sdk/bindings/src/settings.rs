@@ -73,6 +73,7 @@ fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
         "detours" => builder.detours(seconds(name, value)?),
         "listen" => builder.listen(value),
         "protocol" => builder.protocol(value),
+        "max_peers" => builder.max_peers(read(name, value)?),
         "max_streams" => builder.max_streams(read(name, value)?),
         "queue_connections" => builder.queue_connections(read(name, value)?),
         _ => return Err(Failure::new(Kind::Argument, format_args!("unknown setting {name:?}"))),

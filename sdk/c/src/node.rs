@@ -8,7 +8,7 @@ use meetpoint_bindings::{Endpoint, Failure, Kind};
 
 use crate::connection::Connection;
 use crate::error::{Status, c_text};
-use crate::ffi::{Out, Pairs, Text, enter, free, given, handle, leave_at_exit, text_or_null};
+use crate::ffi::{Buffer, Out, Pairs, Text, enter, free, given, handle, leave_at_exit, text_or_null};
 use crate::passes::{Backend, FetchPass};
 use crate::wait::{wait, wait_for_peer};
 
@@ -156,6 +156,31 @@ extern "C" fn meetpoint_node_check_delivery(node: Option<&Node>) -> Status {
         let reports = given(node, "node")?.endpoint.node.undelivered();
         let lines: Vec<String> = reports.iter().map(ToString::to_string).collect();
         if lines.is_empty() { Ok(()) } else { Err(Failure::new(Kind::Connection, lines.join("\n"))) }
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_node_limits_reached(
+    node: Option<&Node>,
+    index: usize,
+    name: Buffer<'_>,
+    size: usize,
+    count: Out<'_, u64>,
+) -> Status {
+    enter(|| {
+        let reached = given(node, "node")?.endpoint.node.limits_reached();
+        let out = given(count, "count")?;
+        let buffer = name.clear(size)?;
+
+        let (text, times) = reached.get(index).map_or(("", 0), |(limit, times)| (limit.name(), *times));
+        if text.len() >= size {
+            let message = format!("a buffer of {size} bytes is too small; use MEETPOINT_LIMIT_NAME_SIZE");
+            return Err(Failure::new(Kind::Argument, message));
+        }
+
+        buffer[..text.len()].copy_from_slice(text.as_bytes());
+        out.write(times);
+        Ok(())
     })
 }
 

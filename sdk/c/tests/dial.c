@@ -106,6 +106,30 @@ static void failed_attempts_report_their_cause(void) {
     TIMES_OUT("while waiting for", meetpoint_node_connect_when_present(client, "nobody", &connection));
 }
 
+static void max_peers_is_enforced_and_counted(void) {
+    const char *settings[] = {"server", url, "join_token", token, "name", "hub", "max_peers", "1", NULL};
+    meetpoint_node *hub;
+    meetpoint_stream *stream;
+    stream_pair pair;
+    char name[MEETPOINT_LIMIT_NAME_SIZE];
+    uint64_t count;
+
+    WORKS(meetpoint_node_start(settings, &hub));
+    WORKS(meetpoint_node_dial(hub, "server", "test", &pair.dialed));
+    WORKS(meetpoint_listener_accept(listener, &pair.accepted));
+    FAILS(MEETPOINT_REFUSED, "max_peers", meetpoint_node_dial(hub, "client", "test", &stream));
+
+    WORKS(meetpoint_node_limits_reached(hub, 0, name, sizeof name, &count));
+    EXPECT(!strcmp(name, "max_peers") && count > 0);
+    WORKS(meetpoint_node_limits_reached(hub, 1, name, sizeof name, &count));
+    EXPECT(!name[0] && !count);
+    FAILS(MEETPOINT_ARGUMENT, "too small", meetpoint_node_limits_reached(hub, 0, name, 2, &count));
+
+    free_pair(pair);
+    WORKS(meetpoint_node_leave(hub));
+    meetpoint_node_free(hub);
+}
+
 static void timeouts_lose_nothing(void) {
     meetpoint_stream *stream;
     size_t length;
@@ -262,6 +286,7 @@ int main(int argc, char **argv) {
     invalid_arguments_are_rejected();
     timeouts_lose_nothing();
     failed_attempts_report_their_cause();
+    max_peers_is_enforced_and_counted();
     one_thread_reads_while_another_writes();
     abort_interrupts_both_sides();
     queued_data_arrives_after_exit(argv[0]);

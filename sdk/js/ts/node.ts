@@ -33,7 +33,7 @@ export class Node {
   readonly #handle: Handle;
   readonly #scope = new Scope();
   readonly #defaultProtocol: Protocol;
-  #final?: { undelivered: string[]; membership: string | null };
+  #final?: Pick<Node, "undelivered" | "membership" | "limitsReached">;
 
   /** @internal */
   constructor(handle: Handle, fields: NodeFields) {
@@ -53,6 +53,11 @@ export class Node {
   /** A report for each connection that closed before the peer had acknowledged all data. */
   get undelivered(): string[] {
     return this.#final ? this.#final.undelivered : this.#handle.callSync("undelivered");
+  }
+
+  /** How often the node has reached each limit, such as `max_peers`. Others are omitted. */
+  get limitsReached(): Record<string, number> {
+    return this.#final ? this.#final.limitsReached : this.#handle.callSync("limits_reached");
   }
 
   /** The certificate with which the node can join via other servers. It is not secret. */
@@ -161,7 +166,8 @@ export class Node {
   async #watch(): Promise<void> {
     await this.#handle.call("closed");
 
-    this.#final = { undelivered: this.undelivered, membership: this.membership };
+    const { undelivered, membership, limitsReached } = this;
+    this.#final = { undelivered, membership, limitsReached };
     this.#handle.release(() => new MeetpointError("node_ended", "this node has shut down; join again"));
     for (const close of this.#scope.closers) close();
   }

@@ -61,6 +61,8 @@ export interface JoinOptions extends AbortOptions {
   protocol?: string | readonly string[];
   /** Queues connections until the first `accept`, instead of rejecting them after 10 seconds. */
   queueConnections?: boolean;
+  /** How many peers can be connected at the same time. Defaults to 16,384. */
+  maxPeers?: number;
   /** How many streams a peer can have open on one connection. */
   maxStreams?: number;
   /** Capabilities that the node declares to its peers. */

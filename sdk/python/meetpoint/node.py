@@ -65,6 +65,8 @@ class Node(Protocol):
     that a peer can open on one connection. A node that has never called `accept` starts rejecting
     connections 10 seconds after the first one arrives or after its first `listen`, unless
     `queue_connections` is set.
+
+    `max_peers` limits the peers that can be connected at the same time. It defaults to 16,384.
     """
 
     def __init__(
@@ -103,6 +105,7 @@ class Node(Protocol):
         receive_budget_per_peer: int | None = None,
         listen: Texts = (),
         protocol: Texts = (),
+        max_peers: int | None = None,
         max_streams: int | None = None,
         queue_connections: bool | None = None,
     ) -> None:
@@ -167,6 +170,11 @@ class Node(Protocol):
     def membership(self) -> str | None:
         """The certificate that lets this node join at a server that is not the cluster's home. It is no secret."""
         return self._endpoint.membership()
+
+    @property
+    def limits_reached(self) -> dict[str, int]:
+        """How often the node has reached each limit, such as `max_peers`. Others are omitted."""
+        return dict(json.loads(self._endpoint.limits_reached()))
 
     @property
     def undelivered(self) -> list[str]:

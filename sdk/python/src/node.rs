@@ -75,6 +75,11 @@ impl Endpoint {
         events::peers(&self.0.node.peers()).to_string()
     }
 
+    /// The count of each limit that was reached, as JSON.
+    fn limits_reached(&self) -> String {
+        events::limits(&self.0.node.limits_reached()).to_string()
+    }
+
     fn undelivered(&self) -> Vec<String> {
         self.0.node.undelivered().iter().map(ToString::to_string).collect()
     }

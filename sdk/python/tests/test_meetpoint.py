@@ -93,6 +93,15 @@ class Pair(unittest.IsolatedAsyncioTestCase):
                 await writing
                 await send.finish()
 
+    async def test_max_peers_is_enforced_and_counted(self) -> None:
+        async with node("hub", max_peers=1) as hub:
+            _held = await asyncio.gather(self.alice.connect("hub"), hub.accept())
+            self.assertEqual(hub.limits_reached, {})
+
+            with self.assertRaisesRegex(meetpoint.Error, "max_peers"):
+                await hub.connect("bob")
+            self.assertGreater(hub.limits_reached["max_peers"], 0)
+
     async def test_stream_read_methods(self) -> None:
         recv = await self.sent(b"one\ntwo\nthree and more")
         self.assertEqual(await recv.readline(), b"one\n")

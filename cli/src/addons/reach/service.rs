@@ -113,6 +113,7 @@ fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
     );
     add("accept-from", &mut args.accepted.iter().cloned());
     add("port", &mut args.port.iter().map(ToString::to_string));
+    add("max-peers", &mut args.max_peers.iter().map(ToString::to_string));
     add("receive-budget", &mut args.receive_budget.iter().map(ToString::to_string));
     add("key", &mut args.key.as_deref().map(path).transpose()?.into_iter());
     add("pass-file", &mut args.pass.file.as_deref().map(path).transpose()?.into_iter());

@@ -99,6 +99,9 @@ fn builder(args: &UpArgs) -> Result<Builder, Failure> {
     if let Some(port) = args.port {
         builder = builder.port(port);
     }
+    if let Some(peers) = args.max_peers {
+        builder = builder.max_peers(peers as usize);
+    }
     if let Some(mib) = args.receive_budget {
         let bytes = u64::from(mib) << 20;
         builder = builder.receive_budget(bytes).receive_budget_per_peer(bytes / 4);

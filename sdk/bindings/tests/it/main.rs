@@ -18,6 +18,8 @@ fn settings_are_parsed_and_checked() {
         ("insecure_http", "yes", "insecure_http: provided string was not `true` or `false`"),
         ("listen", "echo", ""),
         ("protocol", "chat/1", ""),
+        ("max_peers", "1000", ""),
+        ("max_peers", "-1", "max_peers: invalid digit found in string"),
         ("max_streams", "1000", ""),
         ("max_streams", "-1", "max_streams: invalid digit found in string"),
         ("queue_connections", "true", ""),

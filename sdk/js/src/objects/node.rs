@@ -24,6 +24,7 @@ impl Object for Endpoint {
             match call.method.as_str() {
                 "peers" => value(events::peers(&node.peers())),
                 "undelivered" => value(node.undelivered().iter().map(ToString::to_string).collect::<Value>()),
+                "limits_reached" => value(events::limits(&node.limits_reached())),
                 "membership" => value(node.membership()),
                 "events" => value(call.export(Subscription(Mutex::new(node.events())))),
                 "protocol" => value(call.export(self.protocol(call.argument(0, "protocol")?)?)),

@@ -24,6 +24,17 @@ export default {
     await fails(join({ joinToken: undefined }), { kind: "rejected", transient: false });
   },
 
+  async "maxPeers is enforced and counted"({ join, bob }) {
+    const hub = await join({ maxPeers: 1 });
+    const [held] = await connectionPair(bob, hub);
+    equal(hub.limitsReached, {});
+
+    await fails(hub.connect(await join({})), { kind: "refused", message: /max_peers/ });
+    held.close();
+    await hub.leave();
+    check(hub.limitsReached.max_peers > 0, "the count is available after leaving");
+  },
+
   async "a key determines the ID"({ meetpoint, join }) {
     const key = await meetpoint.newKey();
     const first = await join({ key });

@@ -13,6 +13,8 @@ const MIN_RETRY: Duration = Duration::from_millis(10);
 const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
 /// Upper limit for [`Builder::max_streams`]. Each connection allocates some state for every stream.
 const MAX_STREAMS: u32 = 65_536;
+/// Upper limit for [`Builder::max_peers`], which keeps the derived limits from overflowing.
+const MAX_PEERS: usize = 1 << 20;
 /// Stands in for an unlimited duration. `Duration::MAX` would overflow an `Instant`.
 const FOREVER: Duration = Duration::from_hours(24 * 365 * 30);
 
@@ -155,6 +157,33 @@ impl Builder {
     /// [`Connection::close_gracefully`]: crate::Connection::close_gracefully
     pub fn linger(mut self, limit: Duration) -> Self {
         self.connections.linger = Some(limit.min(MAX_WAIT));
+        self
+    }
+
+    /// Sets how many peers this node can be connected to at the same time.
+    ///
+    /// A peer counts once, regardless of its number of connections and of which side opened them.
+    /// At the limit, connecting to or from another peer fails, and [`Node::limits_reached`] counts
+    /// the failure. The node derives the sizes of its tables and queues from this setting, but only
+    /// allocates memory for the peers that it has.
+    ///
+    /// Defaults to 16,384. The value is clamped to the range from 1 to 1,048,576.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// let hub = meetpoint::Node::builder("https://rendezvous.example:8080")
+    ///     .name("hub")
+    ///     .join_token(token)
+    ///     .max_peers(2_000)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn max_peers(mut self, peers: usize) -> Self {
+        self.max_peers = peers.clamp(1, MAX_PEERS);
         self
     }
 

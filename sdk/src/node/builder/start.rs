@@ -238,7 +238,7 @@ impl Builder {
         let sealed = self.expect == Some(ClusterNetwork::Private);
         let of_token = token.as_ref().and_then(JoinToken::fingerprint);
         let pins: Pins = self.fingerprints.iter().copied().chain(of_token).collect();
-        let (mux, stun) = bind(&key, bind_addr, sealed, &egress).map_err(|e| io(&e))?;
+        let (mux, stun) = bind(&key, bind_addr, sealed, self.max_peers, &egress).map_err(|e| io(&e))?;
         let allowlist = Arc::new(PeerAllowlist::new(mux.paths().capacity()));
         let (quic, acceptor) =
             Quic::start(Arc::clone(&mux), &key, Arc::clone(&allowlist), self.quic).map_err(|e| io(&e))?;
@@ -268,7 +268,7 @@ impl Builder {
         let (stage, stages) = watch::channel(Stage::Starting(failures.clone()));
         let cancel = CancellationToken::new();
         let parts = Parts {
-            agent: new_agent(config, servers, bind_addr, seed),
+            agent: new_agent(config, servers, bind_addr, seed).with_max_peers(self.max_peers),
             mux: Arc::clone(&mux),
             stun,
             allowlist,
@@ -345,6 +345,7 @@ fn bind(
     key: &NodeKey,
     addr: SocketAddr,
     sealed: bool,
+    max_peers: usize,
     egress: &Arc<Egress>,
 ) -> Result<(Arc<Mux>, mpsc::Receiver<StunDatagram>), BindError> {
     let port = addr.port();
@@ -357,7 +358,7 @@ fn bind(
     };
     let v6 = v6.filter(|_| !sealed).map(|v6| SocketAddrV6::new(v6, port, 0, 0));
     let binds = BindAddrs { v4: SocketAddrV4::new(v4, port), v6 };
-    Mux::bind(binds, &key.id(), Arc::new(PathTable::default()), Arc::clone(egress))
+    Mux::bind(binds, &key.id(), Arc::new(PathTable::new(max_peers)), Arc::clone(egress))
 }
 
 /// Returns the server's rejection if startup timed out because the pass was never replaced.
