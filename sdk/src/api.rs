@@ -10,6 +10,7 @@ pub(crate) mod connect_history;
 pub(crate) mod connection;
 pub(crate) mod context;
 pub(crate) mod default_protocol;
+mod dial_queue;
 pub(crate) mod dialer;
 pub(crate) mod event;
 pub(crate) mod lease;

@@ -27,6 +27,8 @@ pub enum ConnectError {
     #[error("this node has shut down; start a new one")]
     NodeEnded,
     /// [`Node::dial`](crate::Node::dial) did not find a path to the peer within 30 seconds.
+    ///
+    /// A dial that is queued behind many others gets more time while that queue advances.
     #[error("timed out while waiting for {0}")]
     TimedOut(WaitingFor),
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use futures_util::FutureExt as _;
-use meetpoint_io::time::{sleep, timeout};
+use meetpoint_io::time::sleep;
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::Outcome;
 use meetpoint_proto::text::trim;
@@ -16,6 +16,7 @@ use web_time::{Duration, Instant};
 use super::command::{Command, HeadStart};
 use super::connect_error::{ConnectError, WaitingFor};
 use super::connection::Connection;
+use super::dial_queue::DialQueue;
 use super::lifetime::{Connections, State};
 use super::path_info::{PathInfo, PathKind};
 use super::peer_ref::{PeerKey, PeerRef};
@@ -55,6 +56,7 @@ pub(crate) struct Dialer {
     pub(crate) shared: Arc<Shared>,
     pub(crate) commands: mpsc::Sender<Command>,
     requests: Arc<AtomicU32>,
+    dials: Arc<DialQueue>,
     pub(crate) quic: Quic,
     /// Spawns tasks on the application's runtime.
     pub(crate) tasks: Tasks,
@@ -74,7 +76,7 @@ impl Dialer {
         let requests = Arc::new(AtomicU32::new(1));
         let tasks = Tasks::in_current_runtime();
         let background = tasks.on(&quic.runtimes.background);
-        Self { id, shared, commands, requests, quic, tasks, background, connections }
+        Self { id, shared, commands, requests, dials: Arc::default(), quic, tasks, background, connections }
     }
 
     /// Allocates an ID for a request to the driver.
@@ -180,7 +182,8 @@ impl Dialer {
         };
         let answer = match wait {
             Wait::AtMost(limit) => {
-                timeout(limit, finding).await.map_err(|_| ConnectError::TimedOut(self.waiting_for(peer)))?
+                let found = self.dials.run(limit, finding).await;
+                found.ok_or_else(|| ConnectError::TimedOut(self.waiting_for(peer)))?
             }
             Wait::ForServer | Wait::ForPeer => finding.await,
         };

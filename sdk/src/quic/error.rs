@@ -54,7 +54,10 @@ pub enum ConnectError {
     )]
     Refused,
     /// A path to the peer exists, but the handshake did not complete in time.
-    #[error("the handshake with the peer timed out after {} s; the peer may be overloaded (limit `handshakes`)", HANDSHAKE_TIMEOUT.as_secs())]
+    #[error(
+        "the handshake with the peer timed out after {} s; the peer may be overloaded (limit `handshakes`)",
+        HANDSHAKE_TIMEOUT.as_secs()
+    )]
     TimedOut,
     /// The local node is shutting down.
     #[error("this node is shutting down")]
