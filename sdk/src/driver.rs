@@ -3,6 +3,7 @@
 //! The driver owns the agent (`meetpoint-agent`), feeds it input from the sockets and the
 //! application, and carries out the actions it requests. The driver makes no decisions of its own.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use web_time::{Duration, Instant};
 mod access;
 mod connects;
 mod data_channels;
+mod departures;
 mod head_start;
 mod idle;
 mod leases;
@@ -161,6 +163,8 @@ pub(crate) struct Driver {
     idle: IdlePaths,
     /// When each peer without a path is forgotten.
     pathless: Timers<NodeId>,
+    /// The peers that shut down while they had a path, by name.
+    departed: BTreeMap<Arc<str>, NodeId>,
     leases: Leases,
     rooms: Vec<RoomWriter>,
     /// The next check of dropped rooms that wait for connections.
@@ -215,6 +219,7 @@ impl Driver {
             head_starts: Vec::new(),
             idle: IdlePaths::new(),
             pathless: Timers::new(),
+            departed: BTreeMap::new(),
             leases: Leases::new(),
             rooms: Vec::new(),
             rooms_due: None,
@@ -541,6 +546,7 @@ impl Driver {
             }
             ServerMessage::Introduction(introduction) => {
                 let peer = introduction.certificate.node_id;
+                self.note_arrival(peer, &introduction.certificate.name);
                 if let Some(behavior) = introduction.peer {
                     self.parts.shared.set_peer_behavior(peer, behavior);
                 }

@@ -41,7 +41,7 @@ pub(crate) struct Shared {
     /// Notifies the driver that the application has dropped a `Room`.
     pub(crate) room_dropped: Notify,
     pub(super) room_mates: RoomMates,
-    /// Notified when a peer in the list of online peers goes offline.
+    /// Notified when a peer goes offline.
     pub(super) departures: KeyedNotify<PeerKey>,
     pub(crate) is_suspended: AtomicBool,
 }
@@ -224,10 +224,10 @@ impl Shared {
                 state.peers.insert(peer.id, peer.clone());
             }
             Event::PeerLeft(id) => {
-                if let Some(peer) = state.peers.remove(id) {
-                    for key in PeerKey::both(peer.id, &peer.name) {
-                        self.departures.notify(&key);
-                    }
+                let listed = state.peers.remove(id).map(|peer| peer.name);
+                let name = listed.or_else(|| Some(state.paths.get(id)?.identity.name.to_string()));
+                for key in PeerKey::both(*id, &name.unwrap_or_default()) {
+                    self.departures.notify(&key);
                 }
                 state.peer_behaviors.remove(id);
             }

@@ -324,6 +324,7 @@ impl Driver {
             }
             AgentEvent::Peer(peer) => {
                 self.parts.mux.paths().set_departure(&peer.id, None);
+                self.note_arrival(peer.id, &peer.name);
                 if let Some(process) = peer.process {
                     if self.parts.mux.paths().process(&peer.id).is_some_and(|known| known != process) {
                         self.outdate(&peer.id);
@@ -335,7 +336,7 @@ impl Driver {
                 self.outdate(id);
                 self.parts.mux.paths().forget_process(id);
                 if !*silent {
-                    self.parts.mux.paths().set_departure(id, Some(Departure::Left));
+                    self.note_departure(*id);
                 }
             }
             AgentEvent::PeerRemoved(id) => self.parts.mux.paths().set_departure(id, Some(Departure::Removed)),

@@ -122,6 +122,8 @@ struct Table {
 pub(crate) enum Departure {
     /// The peer has shut down but may come back.
     Left,
+    /// The peer has shut down, and a node with another key has taken its name.
+    Replaced,
     /// The peer was removed from the cluster.
     Removed,
 }
@@ -288,6 +290,11 @@ impl PathTable {
             drop(table);
             self.changed.notify(peer);
         }
+    }
+
+    /// Returns whether the server has reported that `peer` has shut down.
+    pub(crate) fn has_left(&self, peer: &NodeId) -> bool {
+        matches!(self.departure(peer), Some(Departure::Left | Departure::Replaced))
     }
 
     fn departure(&self, peer: &NodeId) -> Option<Departure> {

@@ -216,3 +216,16 @@ fn a_forgotten_peer_leaves_nothing_behind() {
     assert!(table.peers.is_empty() && table.sources.is_empty() && table.processes.is_empty());
     assert!(paths.watched.lock().is_empty());
 }
+
+#[test]
+fn a_replaced_peer_has_restarted_once_its_path_is_lost() {
+    let paths = PathTable::default();
+    let peer = node(1);
+    paths.set(&peer, CandidatePair::main(remote(1))).unwrap();
+    paths.set_departure(&peer, Some(Departure::Replaced));
+    let mut restarted = pin!(paths.wait_for_restart(&peer, None));
+    assert!(restarted.as_mut().now_or_never().is_none(), "it may have moved to another server");
+
+    paths.remove(&peer);
+    assert!(restarted.now_or_never().is_some());
+}

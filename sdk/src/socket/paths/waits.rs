@@ -33,7 +33,7 @@ impl PathTable {
 
     /// Waits until the server reports that `peer` has left.
     pub(crate) async fn wait_for_leave(&self, peer: &NodeId) {
-        self.wait_until(peer, || self.departure(peer) == Some(Departure::Left)).await;
+        self.wait_until(peer, || self.has_left(peer)).await;
     }
 
     /// Waits until `peer` is back online.
@@ -51,13 +51,14 @@ impl PathTable {
     ///
     /// A machine that loses power does not close its connections. To its peers, it looks the same
     /// as a machine that is asleep, so they keep waiting for it. Once the peer comes back as a new
-    /// process, there is no point in waiting any longer.
+    /// process, there is no point in waiting any longer. The same applies to a peer without a path
+    /// that has been [replaced](Departure::Replaced).
     pub(crate) async fn wait_for_restart(&self, peer: &NodeId, mut previous: Option<u32>) {
         self.wait_until(peer, || {
             let current = self.process(peer);
             let is_restart = previous.is_some() && current.is_some() && current != previous;
             previous = current.or(previous);
-            is_restart
+            is_restart || (self.departure(peer) == Some(Departure::Replaced) && self.route_to(peer).is_none())
         })
         .await;
     }
