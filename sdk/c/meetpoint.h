@@ -171,7 +171,7 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`, `queue_connections`
  * - Durations in seconds: `start_timeout`, `give_up_after`, `path_loss_timeout`, `linger`,
  *   `datagram_max_age`, `detours`
- * - Sizes in bytes: `receive_budget`, `receive_budget_per_peer`
+ * - Unread data in bytes: `receive_budget` (1 GiB by default), `receive_budget_per_peer` (768 MiB)
  * - Peers that can be connected at the same time: `max_peers`
  * - Concurrent streams that a peer can open on one connection: `max_streams`
  * - Names to register before peers can see the node: `listen` (a service), `protocol`. Get their

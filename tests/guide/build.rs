@@ -5,9 +5,10 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs};
 
-const PAGES: [&str; 4] = [
+const PAGES: [&str; 5] = [
     "../../docs/guides/sdk.md",
     "../../docs/guides/applications.md",
+    "../../docs/guides/hub.md",
     "../../docs/addons/leases.md",
     "../../docs/addons/blocks.md",
 ];

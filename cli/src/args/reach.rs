@@ -158,8 +158,8 @@ pub(crate) struct UpArgs {
     pub(crate) port: Option<u16>,
     /// Maximum amount of received data to hold for services that are not reading it, in MiB.
     ///
-    /// Defaults to 512. One peer can use up to a quarter of it. Lower this on a machine with
-    /// little memory.
+    /// Defaults to 1024, of which one peer can use 768. If this is set, one peer can use up to a
+    /// quarter of it. Lower this on a machine with little memory.
     #[arg(
         long,
         env = "MEETPOINT_RECEIVE_BUDGET",

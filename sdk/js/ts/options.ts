@@ -91,9 +91,9 @@ export interface JoinOptions extends AbortOptions {
   linger?: number;
   /** How long an outgoing datagram may be queued before it is dropped. */
   datagramMaxAge?: number;
-  /** Limits the unread data of all peers, in bytes. */
+  /** Limits the unread data of all peers, in bytes. Defaults to 1 GiB. */
   receiveBudget?: number;
-  /** Limits the unread data of one peer, in bytes. */
+  /** Limits the unread data of one peer, in bytes. Defaults to 768 MiB. */
   receiveBudgetPerPeer?: number;
   /** The network type that the node declares. */
   networkType?: string;

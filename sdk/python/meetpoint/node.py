@@ -67,6 +67,8 @@ class Node(Protocol):
     `queue_connections` is set.
 
     `max_peers` limits the peers that can be connected at the same time. It defaults to 16,384.
+    `receive_budget` and `receive_budget_per_peer` limit the received data that you have not read
+    yet, in bytes. They default to 1 GiB and 768 MiB.
     """
 
     def __init__(
