@@ -3,6 +3,7 @@
 
 mod codes;
 mod commands;
+mod limits;
 mod links;
 mod reference;
 
