@@ -25,6 +25,11 @@ impl LimitLog {
         self.0.lock().iter().map(|(limit, record)| (*limit, record.count)).collect()
     }
 
+    /// Counts that `limit` was reached, for a caller that logs its own warning.
+    pub(crate) fn count(&self, limit: Limit) {
+        self.0.lock().entry(limit).or_default().count += 1;
+    }
+
     /// Counts that `limit` was reached, and logs a rate-limited warning.
     pub(crate) fn reached(&self, limit: Limit) {
         let count = self.0.lock().entry(limit).or_default().add(Instant::now());

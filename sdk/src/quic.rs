@@ -32,6 +32,7 @@ use thiserror::Error;
 use tokio::sync::Notify;
 
 use crate::key::NodeKey;
+use crate::limits::LimitLog;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::socket::batch::BatchingRuntime;
 use crate::socket::jumbo::JUMBO_PACKET_LEN;
@@ -257,6 +258,10 @@ impl Quic {
         adopt: impl Fn(Accepted) -> Option<T> + Send + Sync + 'static,
     ) -> Result<Accepting<T>, ProtocolError> {
         self.protocols.accept(protocol, backlog, adopt)
+    }
+
+    pub(crate) fn limit_log(&self) -> &LimitLog {
+        &self.mux.limits
     }
 
     /// Applies the limit of an accept queue to `waiting` connections that are held elsewhere.

@@ -6,8 +6,11 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::poll_immediate;
+use meetpoint_agent::Limit;
 use meetpoint_io::time::sleep;
 use tokio::sync::{Notify, watch};
+
+use crate::limits::LimitLog;
 
 /// Shorter waits are normal backpressure.
 const WARNING_DELAY: Duration = Duration::from_secs(2);
@@ -39,12 +42,15 @@ impl BlockedOpens {
         opened
     }
 
-    /// Logs one warning if calls are waiting and none of them makes progress.
-    pub(super) async fn warn_if_stuck(&self, peer: &str, protocol: &str) -> Infallible {
+    /// Reports the limit once if calls are waiting and none of them makes progress.
+    pub(super) async fn warn_if_stuck(&self, peer: &str, protocol: &str, limits: &LimitLog) -> Infallible {
         self.stuck().await;
+
+        limits.count(Limit::PeerStreams);
         tracing::warn!(
             peer,
             protocol,
+            limit = Limit::PeerStreams.name(),
             "cannot open another stream, because the peer's limit is reached; close \
              unused streams, or raise `max_streams` on the peer"
         );

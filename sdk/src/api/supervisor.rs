@@ -49,13 +49,14 @@ impl Supervisor {
         async move {
             let State { quic, permit, protocol, outgoing, blocked_opens, identity, node, .. } = &*self.state;
             let is_allowed = |permit: &Permit| allows(permit, self.direction, protocol);
+            let limits = self.endpoint.limit_log();
             let end = tokio::select! {
                 biased;
                 _ = quic.closed() => End::Closed,
                 () = node.aborting.cancelled() => End::Lost(node.end_reason().unwrap_or_default()),
                 () = denied(permit.clone(), is_allowed) => End::Lost(DENIED),
                 never = outgoing.run() => match never {},
-                never = blocked_opens.warn_if_stuck(&identity.name, protocol) => match never {},
+                never = blocked_opens.warn_if_stuck(&identity.name, protocol, limits) => match never {},
                 reason = lost => End::Lost(node.cause_of_loss(reason)),
                 end = self.linger_when_unused() => end,
             };

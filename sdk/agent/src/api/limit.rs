@@ -25,6 +25,8 @@ pub enum Limit {
     CheckQueue,
     /// The messages that wait to be sent to the server.
     ControlQueue,
+    /// The streams that a peer allows this node to have open on one connection.
+    PeerStreams,
 }
 
 impl Limit {
@@ -41,6 +43,7 @@ impl Limit {
             Self::Handshakes => "handshakes",
             Self::CheckQueue => "check_queue",
             Self::ControlQueue => "control_queue",
+            Self::PeerStreams => "peer_streams",
         }
     }
 
@@ -62,6 +65,7 @@ impl Limit {
             Self::Handshakes => "new connections must wait; add CPU capacity, or raise `max_peers`",
             Self::CheckQueue => "connectivity checks are dropped; add CPU capacity, or raise `max_peers`",
             Self::ControlQueue => "the server is not reading this node's messages, so the node reconnects",
+            Self::PeerStreams => "new streams wait; close unused ones, or raise `max_streams` on the peer",
         }
     }
 }
