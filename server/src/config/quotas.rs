@@ -67,6 +67,8 @@ impl QuotaArgs {
         let budget = self.stun_budget.get();
         let answers = |per_s: u32| Rate::new(per_s, per_s.saturating_mul(2));
         let defaults = Limits::default();
+        let introductions = self.relay_allocations.get().saturating_mul(8) as usize;
+
         Limits {
             source: answers(budget),
             amplified: answers(budget.saturating_mul(5)),
@@ -75,7 +77,7 @@ impl QuotaArgs {
                 allocations_per_user: self.relay_allocations_per_user.get(),
                 allocations_per_source: self.relay_allocations_per_source.get(),
                 allocations: self.relay_allocations.get(),
-                introductions: defaults.relay.introductions,
+                introductions: introductions.max(defaults.relay.introductions),
                 permissions: self.relay_peers.get(),
                 channels: self.relay_peers.get(),
                 permissions_total: self.relay_allocations.get().saturating_mul(32),

@@ -28,6 +28,8 @@ enum Reason {
     Quota(Quota),
     /// A rate limit. The machine does not record whose packets it drops.
     Rate,
+    /// The table of introduced pairs is full.
+    Introductions,
 }
 
 /// Reads the counter of one cause.
@@ -52,7 +54,7 @@ impl Cause {
     }
 }
 
-const CAUSES: [Cause; 14] = [
+const CAUSES: [Cause; 15] = [
     Cause::quota(
         Quota::User,
         "--relay-allocations-per-user",
@@ -131,6 +133,13 @@ const CAUSES: [Cause; 14] = [
     Cause::rate("--relay-rate-total", "dropping relayed packets: total rate limit exceeded", |all| {
         all.relay.dropped.rate_total
     }),
+    Cause {
+        reason: Reason::Introductions,
+        flag: Some("--relay-allocations"),
+        what: "evicting the oldest pairs of nodes: relay introduction limit reached; if both nodes \
+               use the relay, they must be introduced again",
+        count: |all| all.relay.evicted_pairs,
+    },
 ];
 
 /// Limits how often one cause is logged.
@@ -189,7 +198,7 @@ fn newest(machine: &ShardState, reason: Reason) -> Option<Client<'_>> {
             let refusal = machine.last_refusal.as_ref().filter(|refusal| refusal.quota == quota)?;
             Some((&refusal.user, refusal.source))
         }
-        Reason::Rate => None,
+        Reason::Rate | Reason::Introductions => None,
     }
 }
 

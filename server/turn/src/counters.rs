@@ -189,6 +189,8 @@ pub struct RelayCounters {
     pub channel_bind: u64,
     /// Allocations that ended, for whatever reason.
     pub ended: u64,
+    /// Introductions that were evicted before they expired, because the table was full.
+    pub evicted_pairs: u64,
     /// From clients to peers.
     pub to_peer: Traffic,
     /// From peers to clients.

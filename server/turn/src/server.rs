@@ -146,7 +146,7 @@ impl StunServer {
             }
             Input::Introduced { a, b, until } => {
                 if let Some(relay) = &mut self.relay {
-                    relay.introduce(now, a, b, until);
+                    self.counters.relay.evicted_pairs += relay.introduce(now, a, b, until);
                 }
             }
             Input::Parted { node } => {

@@ -33,6 +33,8 @@ impl Introductions {
     }
 
     /// Introduces two nodes until then. This replaces an earlier introduction, even if it would have been valid longer.
+    ///
+    /// Returns the number of unexpired introductions that were evicted to make room.
     pub(crate) fn introduce(
         &mut self,
         now: Instant,
@@ -40,19 +42,25 @@ impl Introductions {
         b: PresenceId,
         until: Instant,
         max_pairs: usize,
-    ) {
+    ) -> u64 {
         self.forget(a, b);
+        if a == b || until <= now {
+            return 0;
+        }
+
+        let mut evicted = 0;
         while let Some((end, first, second)) = self.ends.first().copied() {
             if end > now && self.ends.len() < max_pairs {
                 break;
             }
             self.forget(first, second);
+            evicted += u64::from(end > now);
         }
-        if a != b && now < until {
-            self.until.insert((a, b), until);
-            self.until.insert((b, a), until);
-            self.ends.insert((until, a.min(b), a.max(b)));
-        }
+
+        self.until.insert((a, b), until);
+        self.until.insert((b, a), until);
+        self.ends.insert((until, a.min(b), a.max(b)));
+        evicted
     }
 
     /// Ends all introductions of a node.

@@ -355,8 +355,9 @@ impl AllocationTable {
         self.find(&tuple).is_some_and(|key| self.remove(key).is_some())
     }
 
-    pub(crate) fn introduce(&mut self, now: Instant, a: PresenceId, b: PresenceId, until: Instant) {
-        self.introductions.introduce(now, a, b, until, self.limits.introductions);
+    /// Returns the number of introductions that were evicted.
+    pub(crate) fn introduce(&mut self, now: Instant, a: PresenceId, b: PresenceId, until: Instant) -> u64 {
+        self.introductions.introduce(now, a, b, until, self.limits.introductions)
     }
 
     pub(crate) fn part(&mut self, node: PresenceId) {

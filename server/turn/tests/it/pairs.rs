@@ -215,6 +215,7 @@ fn pairs_are_bounded() {
     assert!(two.meet(), "the newest");
     two.turn.rig.pass(HOUR);
     assert_eq!(fill(&mut two, 2_000_000, 1), 1, "all others have run out");
+    assert_eq!(two.turn.rig.server.counters().relay.evicted_pairs, 2);
 }
 
 /// No server mints a user that has the node prefix but names no presence.
