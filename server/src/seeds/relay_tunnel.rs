@@ -6,7 +6,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use meetpoint_io::ByteStream;
 use meetpoint_io::dial::Dial;
@@ -15,6 +15,7 @@ use meetpoint_relay::TURN_ALPN;
 use rustls::pki_types::ServerName;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
+use tracing::warn;
 
 use super::linker::Linker;
 use crate::net::unverified_tls::unverified_connector;
@@ -24,6 +25,8 @@ use crate::util::clock::UnixMs;
 /// The maximum number of tunnels. A seed limits the connections from one address, and this
 /// server's link to it must still fit.
 pub(super) const MAX_TUNNELS: usize = 512;
+/// The minimum interval between two warnings about [`MAX_TUNNELS`].
+pub(super) const TUNNEL_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout for connecting to the seed, which is shorter than the node's own.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -51,7 +54,12 @@ impl Linker {
     /// Opens a tunnel for `login`, the value of [`meetpoint_proto::wire::SEED_RELAY_HEADER`].
     pub(crate) async fn open_tunnel(&self, now: UnixMs, login: &str) -> Result<RelayTunnel, TunnelError> {
         let seed = self.seed_for_login(now, login).ok_or(TunnelError::Unauthorized)?;
-        let permit = Arc::clone(&self.sites.tunnels).try_acquire_owned().map_err(|_| TunnelError::Full)?;
+        let Ok(permit) = Arc::clone(&self.sites.tunnels).try_acquire_owned() else {
+            if let Some(suppressed) = self.sites.tunnel_warnings.lock().pass(Instant::now()) {
+                warn!(%seed, suppressed, "{}", TunnelError::Full);
+            }
+            return Err(TunnelError::Full);
+        };
 
         match timeout(CONNECT_TIMEOUT, connect(&seed)).await.unwrap_or_else(|late| Err(late.into())) {
             Ok(stream) => Ok(RelayTunnel { stream, _permit: permit }),

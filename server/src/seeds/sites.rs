@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use if_addrs::{IfAddr, Interface};
 use meetpoint_broker::Seeds;
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::MAX_SEEDS;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::wire::{StunAccess, relay_key};
@@ -23,7 +24,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::sleep;
 
 use super::link_table::LinkTable;
-use super::relay_tunnel::MAX_TUNNELS;
+use super::relay_tunnel::{MAX_TUNNELS, TUNNEL_WARNING_INTERVAL};
 use super::relays::Relays;
 use super::seed_identity::SeedIdentity;
 use crate::net::listen::listening_ips;
@@ -49,6 +50,7 @@ pub(crate) struct Sites {
     pub(crate) member_relay: MemberRelay,
     /// Limits the number of TURN streams that this server forwards to seeds.
     pub(super) tunnels: Arc<Semaphore>,
+    pub(super) tunnel_warnings: Mutex<TokenBucket>,
     /// Notified when the result of [`Self::seeds_of`] or [`Relays::server_states`] may have
     /// changed.
     pub(crate) changed: Notify,
@@ -85,6 +87,7 @@ impl Sites {
             relays: Relays::default(),
             member_relay: MemberRelay::default(),
             tunnels: Arc::new(Semaphore::new(MAX_TUNNELS)),
+            tunnel_warnings: Mutex::new(TokenBucket::new(1, TUNNEL_WARNING_INTERVAL)),
             changed: Notify::new(),
         }
     }
