@@ -83,6 +83,15 @@ impl ConnectionLimiter {
         self.max_per_source.store(max, Ordering::Relaxed);
     }
 
+    /// Returns the current value of a limit.
+    #[must_use]
+    pub fn value_of(&self, limit: LimitReached) -> usize {
+        match limit {
+            LimitReached::Total => self.max,
+            LimitReached::PerSource => self.max_per_source.load(Ordering::Relaxed),
+        }
+    }
+
     /// The number of connections.
     #[must_use]
     pub fn count(&self) -> usize {

@@ -22,7 +22,7 @@ use crate::net::join_queue::JoinQueue;
 const CONTROL_ALPN: &[u8] = b"\x00\x13\x08http/1.1\x09stun.turn";
 /// A record with the alert `user_canceled` (RFC 8446, section 6.1). It lets a node distinguish
 /// shedding from a captive portal, behind which it would retry without backing off.
-const SHED_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 90];
+pub(crate) const SHED_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 90];
 
 /// Performs the TLS handshakes of a listener. Clones share the queue.
 #[derive(Clone)]

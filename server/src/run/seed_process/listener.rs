@@ -23,6 +23,7 @@ use meetpoint_io::frame_queue::tune_socket;
 use meetpoint_proto::seed::HOME_OFFLINE;
 use meetpoint_relay::{
     ConnectionPermit, HandshakeQueue, RelayHandle, STUN_ALPN, StreamKind, TLS_HANDSHAKE, TURN_ALPN,
+    next_connection,
 };
 use parking_lot::Mutex;
 use rustls::server::Acceptor;
@@ -37,6 +38,7 @@ use tracing::trace;
 
 use super::home::Home;
 use crate::http::listener::serve::PROTOCOLS;
+use crate::http::listener::tls::SHED_ALERT;
 use crate::http::listener::write_timeout::TimeoutWriter;
 use crate::lifecycle::controls::Controls;
 use crate::net::challenge_listener;
@@ -95,7 +97,13 @@ impl Listener {
     pub(super) async fn run(self) {
         let mut connections = JoinSet::new();
         loop {
-            let (stream, peer, permit) = self.shared.controls.gate().accept(&self.socket).await;
+            let (stream, peer) = next_connection(&self.socket).await;
+            let Some(permit) = self.shared.controls.gate().admit(peer) else {
+                // Tokio does not know yet that the socket is writable, so it is used directly.
+                let _ = SockRef::from(&stream).send(&SHED_ALERT);
+                continue;
+            };
+
             while connections.try_join_next().is_some() {}
             let shared = Arc::clone(&self.shared);
             connections.spawn(async move {
