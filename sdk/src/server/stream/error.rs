@@ -325,6 +325,10 @@ fn tls_hint(error: &io::Error) -> &'static str {
         Some(rustls::Error::InvalidMessage(_)) => {
             "the response is not TLS; check that TLS is enabled on this port"
         }
+        Some(rustls::Error::AlertReceived(rustls::AlertDescription::UserCanceled)) => {
+            "the server is overloaded, or a seed has reached its connection limit; try again later, or \
+             ask the operator to add servers or seeds"
+        }
         Some(_) => "the handshake was rejected; check the logs of the server and any proxy in front of it",
         None => {
             "the connection was closed during the handshake; check the server and any proxy or seed in front of it"
