@@ -146,6 +146,10 @@ impl Broker {
         self.show_relays(now, target_conn, requester_conn, ticket);
         self.outputs.push_back(Output::Event(event));
 
+        self.attach_ticket(ticket, requester_conn, target_conn);
+    }
+
+    fn attach_ticket(&mut self, ticket: TicketId, requester_conn: ConnId, target_conn: ConnId) {
         if let Some(requester) = self.presence_mut(requester_conn) {
             requester.requested.insert(ticket);
         }
