@@ -2,7 +2,9 @@
 //!
 //! This module is not part of the public API and changes along with the code it exposes.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
+#[cfg(feature = "portmap")]
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use meetpoint_io::http::{Method, read_response};

@@ -43,7 +43,8 @@ use tokio::sync::Notify;
 use web_time::{Duration, Instant};
 
 use super::congestion::Signals;
-use super::datagrams::Backlog;
+use super::datagrams::mark::RESUME;
+use super::datagrams::{Backlog, nudge};
 use super::{KEEP_ALIVE, SessionInfo};
 pub(crate) use budget::ReceiveLimits;
 pub(super) use budget::{Account, Budget, INITIAL_WINDOW};
@@ -70,6 +71,7 @@ pub(crate) struct Flow {
     max_streams: u32,
     rescheduled: Notify,
     datagram_arrived: Notify,
+    resume_arrived: Notify,
 }
 
 impl Flow {
@@ -79,6 +81,7 @@ impl Flow {
             max_streams,
             rescheduled: Notify::new(),
             datagram_arrived: Notify::new(),
+            resume_arrived: Notify::new(),
         }
     }
 
@@ -104,10 +107,10 @@ impl Flow {
 
     /// Accounts for an incoming packet. Returns `false` if it must be discarded.
     pub(super) fn on_received(&self, payload: &[u8]) -> bool {
-        let frames = Frames::new(payload).inspect(|frame| {
-            if *frame == Frame::Datagram {
-                self.datagram_arrived.notify_one();
-            }
+        let frames = Frames::new(payload).inspect(|frame| match frame {
+            Frame::Datagram => self.datagram_arrived.notify_one(),
+            Frame::Resume => self.resume_arrived.notify_one(),
+            _ => {}
         });
 
         self.update(|receiver| receiver.on_packet(frames))
@@ -141,6 +144,7 @@ impl Flow {
 
         tokio::select! {
             () = self.request_reviews(connection) => {}
+            never = self.resume_sending(connection) => match never {},
             never = self.collect_datagrams(datagrams) => match never {},
             never = self.report_blocked_writes(connection) => match never {},
         }
@@ -157,8 +161,26 @@ impl Flow {
             if delay.is_zero() || timeout(delay, self.rescheduled.notified()).await.is_err() {
                 let rtt = connection.rtt();
                 self.receiver.lock().request_review(rtt);
+                let is_resuming = self.receiver.lock().is_resuming();
+
                 self.apply_window(connection);
+                if is_resuming {
+                    // An error means that the connection has closed.
+                    let _ = connection.send_datagram(RESUME.as_slice().into());
+                }
             }
+        }
+    }
+
+    /// Sends a probe when the peer stops discarding packets. Its acknowledgement reveals the losses
+    /// long before QUIC's own timer, which has kept doubling.
+    async fn resume_sending(&self, connection: &Connection) -> Infallible {
+        loop {
+            self.resume_arrived.notified().await;
+            self.datagram_arrived.notify_one();
+
+            Signals::of(connection).reopen();
+            nudge(connection);
         }
     }
 

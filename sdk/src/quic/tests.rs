@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::time::Instant;
 
 use meetpoint_test_support::binary::STEP_TIMEOUT;
-use quinn::{ConnectionError, RecvStream, SendStream, VarInt};
+use quinn::{ConnectionError, RecvStream, SendStream};
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -12,6 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
 use crate::socket::demux::StunDatagram;
+use crate::socket::jumbo::BASE_PACKET_LEN;
 use crate::socket::mux::{BindAddrs, SocketStats};
 
 mod abort;

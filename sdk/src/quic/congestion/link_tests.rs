@@ -11,7 +11,7 @@ use super::PathController;
 use super::simulation::Simulation;
 use crate::key::NodeKey;
 use crate::quic::allowlist::PeerAllowlist;
-use crate::quic::{PathProfile, raw_key, transport_config};
+use crate::quic::{PathProfile, QuicLimits, StreamLimits, raw_key, transport_config};
 
 const DURATION: Duration = Duration::from_secs(15);
 const DSL: Line = Line::clean(20, 40);
@@ -20,8 +20,11 @@ const LOSSY: Line = Line { lost_permille: 10, ..DSL };
 const MAX_OVERFLOW_PERCENT: f64 = 3.0;
 
 fn meetpoint() -> TransportConfig {
-    let mut config =
-        transport_config(Duration::from_secs(60), crate::quic::DEFAULT_MAX_STREAMS, PathProfile::default());
+    let mut config = transport_config(
+        Duration::from_secs(60),
+        StreamLimits::new(QuicLimits::default(), PathProfile::default()),
+        PathProfile::default(),
+    );
     // The task that grows the window does not run in the simulation.
     config.receive_window((64_u32 << 20).into()).initial_rtt(Duration::from_millis(100));
     config

@@ -9,6 +9,8 @@ pub(crate) const MARK: u8 = 0xF7;
 pub(crate) const APPLICATION: u8 = 0;
 /// An empty part of a flow's packet, which completes none. The receiver only acknowledges it.
 pub(crate) const NUDGE: [u8; 2] = [MARK, 0xFF];
+/// Another empty part. It requests a [`NUDGE`], because packets are no longer being discarded.
+pub(crate) const RESUME: [u8; 2] = [MARK, 0xFE];
 /// Mark and number.
 pub(crate) const MARK_LEN: usize = 2;
 

@@ -114,6 +114,8 @@ pub(super) struct Room {
     pub(super) peer_reserve: u64,
     pub(super) for_readers: u64,
     pub(super) total: u64,
+    /// The number of other active connections.
+    pub(super) competitors: u64,
 }
 
 impl Budget {
@@ -175,6 +177,7 @@ impl Account {
             peer_reserve,
             for_readers: total.room(limit, 15).min(peer.room(peer_limit, 15)),
             total: total.room(limit, 16).min(peer.room(peer_limit, 16)),
+            competitors: total.active - usage.active,
         }
     }
 

@@ -4,6 +4,8 @@ use quinn::{Side, VarInt};
 use quinn_proto::coding::Codec as _;
 use quinn_proto::transport_parameters::TransportParameters;
 
+use crate::quic::datagrams::mark::RESUME;
+
 /// The transport parameters for the initial windows of streams (RFC 9000, section 18.2).
 const STREAM_WINDOW_PARAMETERS: [u64; 3] = [0x05, 0x06, 0x07];
 
@@ -29,6 +31,8 @@ pub(super) enum Frame {
     },
     DataBlocked,
     Datagram,
+    /// A datagram that contains [`RESUME`].
+    Resume,
     Other,
 }
 
@@ -65,11 +69,10 @@ impl<'a> Frames<'a> {
         self.skip_bytes(len)
     }
 
-    /// Skips data that may extend to the end of the packet, and returns its length.
-    fn data(&mut self, has_length: bool) -> Option<u64> {
+    /// Reads data that may extend to the end of the packet.
+    fn data(&mut self, has_length: bool) -> Option<&'a [u8]> {
         let len = if has_length { self.number()? } else { self.0.len() as u64 };
-        self.skip_bytes(len)?;
-        Some(len)
+        self.0.split_off(..usize::try_from(len).ok()?)
     }
 
     /// Skips the fields of a frame that does not affect flow control.
@@ -115,7 +118,7 @@ impl Iterator for Frames<'_> {
             kind @ 0x08..=0x0f => {
                 let id = self.number()?;
                 let offset = if kind & HAS_OFFSET == 0 { 0 } else { self.number()? };
-                let end = offset + self.data(kind & HAS_LENGTH != 0)?;
+                let end = offset + self.data(kind & HAS_LENGTH != 0)?.len() as u64;
                 Some(Frame::Data { id, end, is_final: kind & IS_FINAL != 0 })
             }
             kind @ (0x10 | 0x11) => {
@@ -125,7 +128,9 @@ impl Iterator for Frames<'_> {
                 Some(Frame::Credit { stream, limit, len: remaining - self.0.len() })
             }
             0x14 => self.number().map(|_| Frame::DataBlocked),
-            kind @ (0x30 | 0x31) => self.data(kind == 0x31).map(|_| Frame::Datagram),
+            kind @ (0x30 | 0x31) => self
+                .data(kind == 0x31)
+                .map(|data| if data == RESUME { Frame::Resume } else { Frame::Datagram }),
             kind => self.skip_frame(kind).map(|_| Frame::Other),
         }
     }

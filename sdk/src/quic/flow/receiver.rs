@@ -75,6 +75,8 @@ pub(super) struct Receiver {
     changed_at: Instant,
     has_new_data: bool,
     is_discarding: bool,
+    /// Whether discarding has ended, but the peer has not sent new data since.
+    is_resuming: bool,
     has_reported: bool,
 }
 
@@ -113,6 +115,7 @@ impl Receiver {
             changed_at: now,
             has_new_data: false,
             is_discarding: false,
+            is_resuming: false,
             has_reported: false,
         }
     }
@@ -131,6 +134,10 @@ impl Receiver {
 
     pub(super) const fn quinn_window(&self) -> u64 {
         self.quinn_window
+    }
+
+    pub(super) const fn is_resuming(&self) -> bool {
+        self.is_resuming
     }
 
     /// Returns whether the connection must be closed for lack of memory.
@@ -211,7 +218,12 @@ impl Receiver {
         } else if !self.is_stuck() {
             self.count_reads(now, offered.saturating_sub(self.quinn_window));
             let room = self.charge();
-            self.is_discarding &= self.must_discard(room, false);
+            if self.is_discarding && !self.must_discard(room, false) {
+                self.is_discarding = false;
+                self.is_resuming = true;
+                self.granted_at = now;
+            }
+
             self.grant(now, room);
             self.review = self.plan(now, room);
         }
@@ -228,7 +240,7 @@ impl Receiver {
     }
 
     const fn is_blocked(&self) -> bool {
-        self.credit() == 0 || self.is_discarding
+        self.credit() == 0 || self.is_discarding || self.is_resuming
     }
 
     fn charge(&mut self) -> Room {
@@ -284,6 +296,7 @@ impl Receiver {
             self.schedule(Duration::ZERO);
         }
         self.is_discarding = is_discarded;
+        self.is_resuming = false;
         self.next_charge = if is_discarded { 0 } else { self.received + MIN_STEP };
         !is_discarded
     }
@@ -292,7 +305,7 @@ impl Receiver {
         let is_needed = fills_gap || self.unread() <= INITIAL_WINDOW + self.recent_reads;
         let free = if is_needed { room.total } else { room.for_readers };
 
-        free == 0 && self.unread() > INITIAL_WINDOW
+        self.account.is_some() && free == 0 && self.unread() > INITIAL_WINDOW
     }
 
     fn count_reads(&mut self, now: Instant, reported: u64) {
@@ -328,9 +341,7 @@ impl Receiver {
         }
 
         let gain = credit.min(self.wanted_credit).saturating_sub(self.credit());
-        if gain >= MIN_STEP
-            || (gain > 0 && self.credit() < MIN_STEP && now >= self.granted_at + MIN_IDLE_DELAY)
-        {
+        if self.is_worth_granting(now, gain) {
             self.limit += gain;
             self.granted_at = now;
             self.changed_at = now;
@@ -346,10 +357,20 @@ impl Receiver {
         self.charge();
     }
 
+    fn is_worth_granting(&self, now: Instant, gain: u64) -> bool {
+        if self.credit() >= MIN_STEP {
+            gain >= MIN_STEP && self.changed_at == now
+        } else {
+            gain >= MIN_STEP || (gain > 0 && now >= self.granted_at + MIN_IDLE_DELAY)
+        }
+    }
+
     /// Returns the credit that the connection can get without being the leader.
     fn regular_credit(&self, room: Room) -> u64 {
         let divisor = if self.is_multiplexed { MULTIPLEXED_DIVISOR } else { SINGLE_DIVISOR };
-        let window = INITIAL_WINDOW + room.reserve / divisor + self.recent_reads.min(room.for_readers / 4);
+        // The credit of other active connections will soon become unread data too.
+        let share = room.reserve / (divisor + 3 * room.competitors);
+        let window = INITIAL_WINDOW + share + self.recent_reads.min(room.for_readers / 4);
         let common = if room.common >= MIN_STEP { room.common } else { 0 };
 
         common.max(window.saturating_sub(self.unread()))

@@ -76,7 +76,7 @@ async fn lost_bytes_of_an_open_stream_are_repeated_before_the_close() {
 #[tokio::test]
 async fn reset_streams_do_not_accumulate_and_later_ones_are_flushed() {
     let (_a, _b, ab, ba) = pair().await;
-    ba.set_receive_window(SHORT_PATH_STREAM_WINDOW.into());
+    ba.set_receive_window(flow::BASE_STREAM_WINDOW.into());
     let streams = Streams::new(&ab);
     for _ in 0..1_200 {
         let mut send = ab.open_uni().await.unwrap();

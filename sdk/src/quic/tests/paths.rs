@@ -143,7 +143,7 @@ async fn a_transfer_recovers_when_the_two_sides_regain_the_path_at_different_tim
     let (ab, ba) = connect(&a, &mut b).await;
     let _watches = (a.quic.watch(b.id, &ab), b.quic.watch(a.id, &ba));
     let signals = congestion::Signals::of(&ab);
-    ba.set_receive_window(SHORT_PATH_STREAM_WINDOW.into());
+    ba.set_receive_window(flow::BASE_STREAM_WINDOW.into());
     wait_until("the window is raised", || ab.stats().frame_rx.max_data > 0).await;
     let mut send = ab.open_uni().await.unwrap();
 
