@@ -291,9 +291,6 @@ codes! {
         "the peer did not respond directly or through a relay; check that it is still online. The operator \
          can run `meetpoint status` to confirm that all seeds are up and a relay is configured \
          (`relay-ip`), and then check the relay's ports and quotas";
-    /// One of the two nodes has reached its maximum number of peers.
-    MaxPeers = "max_peers",
-        "the peer has reached its `max_peers` limit; try again later, or raise `max_peers` on the peer";
     /// The pass (JWT) is not valid for this node and cluster.
     BadPass = "bad_pass",
         "the pass (JWT) is not valid for this node and cluster; check its claims, and make sure that its \
@@ -328,6 +325,9 @@ codes! {
     OriginNotAllowed = "origin_not_allowed",
         "the cluster does not allow web pages from this origin; ask the operator to allow it (`meetpoint \
          origins add ORIGIN`)";
+    /// One of the two nodes has reached its maximum number of peers.
+    MaxPeers = "max_peers",
+        "the peer has reached its `max_peers` limit; try again later, or raise `max_peers` on the peer";
 }
 
 impl Code {
