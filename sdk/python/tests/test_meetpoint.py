@@ -102,6 +102,21 @@ class Pair(unittest.IsolatedAsyncioTestCase):
                 await hub.connect("bob")
             self.assertGreater(hub.limits_reached["max_peers"], 0)
 
+    async def test_streams_that_exceed_the_budget_fail_with_a_reason(self) -> None:
+        async with node("small", receive_budget=1 << 20) as small:
+            sender, receiver = await asyncio.gather(self.alice.connect("small"), small.accept())
+            streams = [await sender.open_uni() for _ in range(5)]
+            writes = [stream.write(bytes(4 << 20)) for stream in streams[1:]]
+            writing = asyncio.gather(*writes, return_exceptions=True)
+
+            starved = await receiver.accept_uni()
+            with self.assertRaises(meetpoint.Error):
+                await asyncio.wait_for(starved.read(), STEP_TIMEOUT_S)
+
+            await asyncio.wait_for(writing, STEP_TIMEOUT_S)
+            self.assertEqual(receiver.close_reason, meetpoint.CloseReason.OVER_BUDGET)
+            self.assertEqual(sender.close_reason, meetpoint.CloseReason.OVER_BUDGET)
+
     async def test_stream_read_methods(self) -> None:
         recv = await self.sent(b"one\ntwo\nthree and more")
         self.assertEqual(await recv.readline(), b"one\n")
