@@ -265,6 +265,7 @@ impl RaftServer {
     async fn run_unboxed(self, shutdown: CancellationToken) -> Result<(), RunError> {
         let linker = ControlLinker {
             held: self.held.clone(),
+            joins: Arc::clone(&self.controls.gate().joins),
             consensus: self.consensus.clone(),
             turn: self.relay.running.clone(),
             own: self.leader_context.raft_group.control_links.clone(),

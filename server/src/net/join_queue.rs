@@ -106,13 +106,28 @@ impl JoinQueue {
         self.state.lock().shed
     }
 
+    /// Admits no joins while the server is shedding and `is_recovering` returns `true`, because
+    /// they would take the CPU from an election and from connected nodes. Never returns.
+    #[cfg(any(test, feature = "replication"))]
+    pub(crate) async fn pause_during(&self, is_recovering: impl Fn() -> bool) {
+        loop {
+            if self.is_shedding() && is_recovering() {
+                self.state.lock().window.pause(Instant::now() + 10 * RECHECK_INTERVAL);
+            }
+            tokio::time::sleep(RECHECK_INTERVAL).await;
+        }
+    }
+
+    fn is_shedding(&self) -> bool {
+        self.state.lock().last_shed.is_some_and(|at| at.elapsed() < SHEDDING_TIME)
+    }
+
     fn max_wait(&self, is_replicated: bool) -> Duration {
         if !is_replicated {
             return STANDALONE_WAIT;
         }
 
-        let is_shedding = self.state.lock().last_shed.is_some_and(|at| at.elapsed() < SHEDDING_TIME);
-        if is_shedding { SHEDDING_WAIT } else { REPLICATED_WAIT }
+        if self.is_shedding() { SHEDDING_WAIT } else { REPLICATED_WAIT }
     }
 
     fn record_shed(&self) {

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_raft::{Address, Consensus, RETRY_INTERVAL};
@@ -12,6 +13,7 @@ use tracing::debug;
 use super::leader_proxy::addresses_of;
 use crate::http::control::link::{ControlLink, HeldConnections};
 use crate::http::listener::handoff::Handoff;
+use crate::net::join_queue::JoinQueue;
 use crate::relay::RunningTurn;
 
 /// The time between two checks whether a leader of an earlier release was upgraded.
@@ -22,6 +24,7 @@ const OWN_LINK_BYTES: usize = 256 * 1024;
 /// Opens one control link after the other.
 pub(super) struct ControlLinker {
     pub(super) held: HeldConnections,
+    pub(super) joins: Arc<JoinQueue>,
     pub(super) consensus: Consensus,
     pub(super) turn: RunningTurn,
     /// The queue to this server's own broker.
@@ -31,7 +34,8 @@ pub(super) struct ControlLinker {
 impl ControlLinker {
     /// Never returns.
     pub(super) async fn run(self) {
-        tokio::join!(self.keep_linked(), self.held.close_when_unlinked());
+        let pausing = self.joins.pause_during(|| self.held.is_recovering());
+        tokio::join!(self.keep_linked(), self.held.close_when_unlinked(), pausing);
     }
 
     async fn keep_linked(&self) {

@@ -65,6 +65,22 @@ async fn nodes_are_shed_until_stalled_slots_expire() {
     assert_eq!(queue.shed(), 2);
 }
 
+#[tokio::test(start_paused = true)]
+async fn recovery_pauses_joins_only_during_overload() {
+    let queue = JoinQueue::new();
+    let recover = || timeout(2 * SECOND, queue.pause_during(|| true));
+
+    recover().await.unwrap_err();
+    assert!(has_room(&queue));
+
+    queue.record_shed();
+    recover().await.unwrap_err();
+    assert!(!has_room(&queue));
+
+    advance(SECOND).await;
+    assert!(has_room(&queue));
+}
+
 /// Each of six followers is offered as many joins as the leader can complete in total.
 #[test]
 fn followers_keep_the_leader_busy_and_its_queue_short() {

@@ -26,7 +26,7 @@ pub(super) struct Window {
     /// When each slot was occupied, oldest first.
     slots: BTreeMap<u64, Instant>,
     last_id: u64,
-    /// The limit as of `cut_at`.
+    /// The limit as of `cut_at`. No join may start before that time.
     base: f64,
     cut_at: Instant,
     period_start: Instant,
@@ -48,7 +48,14 @@ impl Window {
 
     pub(super) fn has_room(&mut self, now: Instant) -> bool {
         self.expire(now);
-        (self.slots.len() + 1) as f64 <= self.limit(now)
+        now >= self.cut_at && (self.slots.len() + 1) as f64 <= self.limit(now)
+    }
+
+    /// Admits no joins before `until`, and then starts from the lowest limit.
+    #[cfg(any(test, feature = "replication"))]
+    pub(super) fn pause(&mut self, until: Instant) {
+        self.base = MIN_LIMIT as f64;
+        self.cut_at = until;
     }
 
     pub(super) fn occupy(&mut self, now: Instant) -> u64 {
@@ -73,7 +80,7 @@ impl Window {
         if self.fastest > TARGET_TIME && self.slots.len() >= MIN_LIMIT / 2 {
             let used = self.limit(now).min(self.slots.len() as f64);
             self.base = (used * TARGET_TIME.div_duration_f64(self.fastest)).max(MIN_LIMIT as f64);
-            self.cut_at = now;
+            self.cut_at = self.cut_at.max(now);
         }
 
         self.period_start = now;

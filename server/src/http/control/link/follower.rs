@@ -76,6 +76,8 @@ struct State {
     proving: BTreeMap<u64, oneshot::Sender<Result<Verdict, String>>>,
     /// The leader has said that many nodes are joining.
     is_crowded: bool,
+    /// Whether a link has ended, and the next one has not resumed all connections yet.
+    is_resuming: bool,
     /// When the last frame of the present link came.
     leader_heard: Option<Instant>,
     /// The observations that the broker does not need.
@@ -94,6 +96,8 @@ struct Held {
     /// Held until the leader has answered the resumption.
     resuming: Option<OwnedSemaphorePermit>,
     keepalive: Option<Box<Delegated>>,
+    /// A ping that arrived while there was no leader. It gets its pong when there is one again.
+    deferred_ping: Option<u64>,
     /// This connection's entries in [`State::muted`].
     muted: Vec<(PresenceId, SocketAddr)>,
 }
@@ -202,6 +206,8 @@ impl HeldConnections {
             }
             self.resume(id, link, &window).await;
         }
+
+        self.state.lock().is_resuming = false;
     }
 
     /// Never returns.
@@ -333,6 +339,7 @@ impl HeldConnections {
             record: None,
             resuming: None,
             keepalive: None,
+            deferred_ping: None,
             muted: Vec::new(),
         };
         state.held.insert(id, held);
@@ -408,6 +415,7 @@ impl Drop for Detach<'_> {
         state.proving.clear();
         state.resumable.clear();
         state.is_crowded = false;
+        state.is_resuming = true;
         state.leader_heard = None;
         state.muted.clear();
         for (id, held) in &mut state.held {

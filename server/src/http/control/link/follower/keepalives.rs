@@ -68,6 +68,8 @@ impl Held {
                     self.send(&ServerMessage::Pong { seq });
                     return Handling::Done;
                 }
+
+                self.deferred_ping = (!has_leader).then_some(seq);
                 if is_waiting { Handling::Done } else { Handling::PassOn }
             }
             (Some(&ClientMessage::Pong { seq }), Some(own)) if seq > OWN_SEQ => {
@@ -137,6 +139,12 @@ impl State {
         }
         let now = Instant::now().into_std();
         for (id, held) in &mut self.held {
+            if let Some(seq) = held.deferred_ping.take()
+                && held.link.is_none()
+            {
+                held.send(&ServerMessage::Pong { seq });
+            }
+
             match held.keepalive.as_mut().and_then(|own| own.machine.poll(now)) {
                 Some(KeepaliveAction::Ping(seq)) => held.send(&ServerMessage::Ping { seq }),
                 Some(KeepaliveAction::Close) => {
@@ -151,6 +159,12 @@ impl State {
 }
 
 impl HeldConnections {
+    /// Returns whether connections are waiting for a leader, or for it to resume them.
+    pub(crate) fn is_recovering(&self) -> bool {
+        let state = self.state.lock();
+        !state.held.is_empty() && (state.is_resuming || !state.has_leader())
+    }
+
     /// Whether the broker has said that it does not need this observation.
     pub(crate) fn is_muted(&self, observation: &StunObservation) -> bool {
         let StunObservation::Observed { presence, source } = observation else { return false };

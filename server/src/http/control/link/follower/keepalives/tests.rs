@@ -72,6 +72,21 @@ async fn ping_without_a_link_is_neither_answered_nor_urgent() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_ping_during_an_election_gets_its_pong_before_the_resumption() {
+    let held = HeldConnections::default();
+    let mut nodes = unlinked_members(&held, 100).await;
+    let last = nodes.last_mut().unwrap();
+    held.text(last.id, PING).await.unwrap();
+
+    let (mut leader, _task) = link(&held).await;
+    tell(&mut leader, Vec::new()).await;
+    sleep(SWEEP_INTERVAL).await;
+
+    assert!(held.is_recovering());
+    assert!(gets(last, "pong").await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_muted_address_is_dropped() {
     let held = HeldConnections::default();
     let (mut leader, node) = delegated(&held).await;
