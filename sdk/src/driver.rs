@@ -48,7 +48,7 @@ use crate::portmap::PortMap;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::quic::{Acceptor, Quic, phrases};
 use crate::server::control::{Channel, ControlEvent};
-use crate::server::stream::{ClosesConnections, OpenError};
+use crate::server::stream::ClosesConnections;
 use crate::socket::demux::StunDatagram;
 use crate::socket::mux::Mux;
 use crate::socket::mux::data_channels::Report;
@@ -516,7 +516,12 @@ impl Driver {
             }
             ControlEvent::Closed(error) => {
                 self.channel = None;
-                let is_intercepted = error.as_ref().is_some_and(OpenError::is_foreign);
+                let input = match &error {
+                    Some(error) if error.is_overload() => Input::ControlShed,
+                    Some(error) if error.is_foreign() => Input::ControlIntercepted,
+                    _ => Input::ControlClosed,
+                };
+
                 self.set_failure(Some(match error {
                     Some(error) => {
                         tracing::debug!(%error, "failed to open control channel");
@@ -525,7 +530,7 @@ impl Driver {
                     None => ConnectFailure::Broke,
                 }));
                 self.report_interfaces();
-                self.feed(if is_intercepted { Input::ControlIntercepted } else { Input::ControlClosed });
+                self.feed(input);
             }
         }
     }

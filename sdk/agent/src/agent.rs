@@ -331,8 +331,7 @@ impl Agent {
         self.detect_overload(now);
         match input {
             Input::Interfaces { list, port_v4, port_v6 } => {
-                let reach = self.network.reach().cloned();
-                self.set_network(now, Network::new(list, port_v4, port_v6).with_reach(reach));
+                self.on_interfaces(now, Network::new(list, port_v4, port_v6));
             }
             Input::Mapped { addrs } => {
                 self.nat.set_mapped(&mut self.env, addrs);
@@ -350,6 +349,7 @@ impl Agent {
             }
             Input::ControlClosed => self.control(now, |control, env| control.on_closed(env, now)),
             Input::ControlIntercepted => self.control(now, |control, env| control.on_intercepted(env, now)),
+            Input::ControlShed => self.control(now, |control, env| control.on_shed(env, now)),
             Input::Server { server, rank } => self.control.set_server(&mut self.env, now, server, rank),
             Input::ServerTried { server, trial } => {
                 self.control(now, |control, env| control.server_tried(env, now, server, trial));
@@ -399,6 +399,11 @@ impl Agent {
             }
         }
         self.settle(now);
+    }
+
+    fn on_interfaces(&mut self, now: Instant, network: Network) {
+        let reach = self.network.reach().cloned();
+        self.set_network(now, network.with_reach(reach));
     }
 
     /// Handles expired timers. Call it when the time from [`Agent::poll_timeout`] has come; early or late is harmless.

@@ -247,6 +247,8 @@ pub enum Input<'a> {
     ControlClosed,
     /// The control connection did not open: something else has answered in the server's place, as a captive portal does.
     ControlIntercepted,
+    /// The control connection did not open, because the server is overloaded.
+    ControlShed,
     /// There is one more server of the cluster, or the rank of one has changed. While the node is no member it tries a new one at
     /// once.
     Server {

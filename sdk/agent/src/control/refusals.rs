@@ -64,6 +64,12 @@ impl Control {
         self.handle_disconnect(env, now, Some(refusal))
     }
 
+    /// Handles an attempt that an overloaded server has closed before the handshake.
+    pub(crate) fn on_shed(&mut self, env: &mut Env, now: Instant) -> Step {
+        self.servers.mark_overloaded();
+        self.on_closed(env, now)
+    }
+
     /// Handles a rejection from the server.
     pub(super) fn handle_refusal(&mut self, env: &mut Env, now: Instant, refusal: Refusal) -> Step {
         // A server that ignores the pass (JWT) and requires a token is too old to support passes.

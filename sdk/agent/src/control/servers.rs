@@ -66,6 +66,8 @@ pub(crate) struct Servers {
     left: Vec<usize>,
     /// The number of servers that have refused in this round because they can't serve this node.
     unfit: usize,
+    /// Whether a server was overloaded in this round.
+    has_seen_overload: bool,
     /// The longest pause that a server has requested in this round, among those too short to count as an assigned retry time.
     pause: Duration,
     trials: Backoff,
@@ -80,6 +82,7 @@ impl Servers {
             last_good: None,
             left: Vec::new(),
             unfit: 0,
+            has_seen_overload: false,
             pause: Duration::ZERO,
             trials: Backoff::new(backoff),
             last_tried: 0,
@@ -180,6 +183,7 @@ impl Servers {
         }
         order.reverse();
         self.left = order;
+        self.has_seen_overload = false;
         (self.unfit, self.pause) = (0, Duration::ZERO);
         self.next().unwrap_or(self.current)
     }
@@ -237,6 +241,17 @@ impl Servers {
     pub(crate) fn mark_unusable(&mut self, is_foreign: bool) {
         self.unfit += 1;
         self.known[self.current].is_foreign |= is_foreign;
+    }
+
+    /// Notes that the current server is overloaded. If it is the second one in this round, the
+    /// others of its priority are skipped, because trying them would only multiply the load.
+    pub(crate) fn mark_overloaded(&mut self) {
+        self.last_good.take_if(|good| *good == self.current);
+
+        if std::mem::replace(&mut self.has_seen_overload, true) {
+            let priority = |server: usize| self.known[server].rank.map(|rank| rank.priority);
+            self.left.retain(|server| priority(*server) != priority(self.current));
+        }
     }
 
     /// Whether no server can serve this node.

@@ -87,6 +87,19 @@ fn a_round_is_every_server_once_and_then_one_failure() {
 }
 
 #[test]
+fn a_node_backs_off_after_two_overloaded_servers() {
+    let mut rig = rig(&equals(6));
+
+    for _ in 0..3 {
+        rig.input(Input::ControlShed);
+        rig.input(Input::ControlShed);
+
+        assert_eq!(gone_to(&mut rig).0.len(), 2);
+        until_it_goes(&mut rig);
+    }
+}
+
+#[test]
 fn last_working_server_is_tried_first() {
     for good in 0..3 {
         let mut rig = rig(&equals(3));

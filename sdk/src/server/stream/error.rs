@@ -263,6 +263,15 @@ impl OpenError {
         )
     }
 
+    /// Returns whether the server is overloaded, and relies on the node to back off.
+    pub(crate) fn is_overload(&self) -> bool {
+        let Self::Tls { source, .. } = self else { return false };
+        matches!(
+            source.get_ref().and_then(|inner| inner.downcast_ref()),
+            Some(rustls::Error::AlertReceived(rustls::AlertDescription::UserCanceled))
+        )
+    }
+
     /// Something that is not this server has answered.
     pub(crate) fn is_foreign(&self) -> bool {
         match self {
@@ -273,11 +282,7 @@ impl OpenError {
             | Self::SecretUnproven { .. }
             | Self::CaptivePortal { .. }
             | Self::HomeOffline { .. } => true,
-            // An overloaded server sends this alert, and relies on the node to back off.
-            Self::Tls { source, .. } => !matches!(
-                source.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()),
-                Some(rustls::Error::AlertReceived(rustls::AlertDescription::UserCanceled))
-            ),
+            Self::Tls { .. } => !self.is_overload(),
             // A page cannot tell whether anything has responded.
             Self::Upgrade { .. } => !cfg!(target_family = "wasm"),
             _ => false,

@@ -1,5 +1,6 @@
 //! Opens control connections with the SDK's TLS settings and timeout.
 
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,23 +60,23 @@ impl Dialer {
     }
 
     /// Opens a connection. If the process is saturated, its connected nodes are served first.
-    pub(super) async fn dial(&self, source: Ipv4Addr, remote: SocketAddr) -> Option<Box<Opened>> {
-        let turn = self.turns.acquire().await.ok()?;
+    pub(super) async fn dial(&self, source: Ipv4Addr, remote: SocketAddr) -> io::Result<Box<Opened>> {
+        let turn = self.turns.acquire().await;
         yield_now().await;
         drop(turn);
 
-        timeout(OPEN_TIMEOUT, self.open(source, remote)).await.ok()?
+        timeout(OPEN_TIMEOUT, self.open(source, remote)).await?
     }
 
-    async fn open(&self, source: Ipv4Addr, remote: SocketAddr) -> Option<Box<Opened>> {
-        let socket = TcpSocket::new_v4().ok()?;
-        socket.bind((source, 0).into()).ok()?;
-        let stream = socket.connect(remote).await.ok()?;
-        stream.set_nodelay(true).ok()?;
-        let local = stream.local_addr().ok()?;
+    async fn open(&self, source: Ipv4Addr, remote: SocketAddr) -> io::Result<Box<Opened>> {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind((source, 0).into())?;
+        let stream = socket.connect(remote).await?;
+        stream.set_nodelay(true)?;
+        let local = stream.local_addr()?;
 
         let stream: Box<dyn Bytes> = match &self.tls {
-            Some(connector) => Box::new(connector.connect(ServerName::from(remote.ip()), stream).await.ok()?),
+            Some(connector) => Box::new(connector.connect(ServerName::from(remote.ip()), stream).await?),
             None => Box::new(stream),
         };
 
@@ -84,7 +85,16 @@ impl Dialer {
             .read_buffer_size(BUFFER_BYTES)
             .write_buffer_size(BUFFER_BYTES)
             .max_write_buffer_size(16 * BUFFER_BYTES);
-        let (socket, _) = client_async_with_config(url, stream, Some(limits)).await.ok()?;
-        Some(Box::new(Opened { socket, local, remote }))
+        let (socket, _) =
+            client_async_with_config(url, stream, Some(limits)).await.map_err(io::Error::other)?;
+        Ok(Box::new(Opened { socket, local, remote }))
     }
+}
+
+/// Returns whether an overloaded server has closed the connection before the handshake.
+pub(super) fn is_overload(error: &io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|inner| inner.downcast_ref()),
+        Some(rustls::Error::AlertReceived(rustls::AlertDescription::UserCanceled))
+    )
 }

@@ -1,5 +1,6 @@
 //! One node: the SDK's agent, and a WebSocket.
 
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +17,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_util::sync::CancellationToken;
 
-use super::dial::{Dialer, Opened, Socket};
+use super::dial::{Dialer, Opened, Socket, is_overload};
 use super::stats::{Report, Reporter};
 use crate::HarnessError;
 
@@ -58,7 +59,7 @@ impl Server {
     }
 }
 
-type Opening = BoxFuture<'static, Option<Box<Opened>>>;
+type Opening = BoxFuture<'static, io::Result<Box<Opened>>>;
 
 /// A simulated node: an agent and its control connection.
 pub(super) struct Node {
@@ -99,7 +100,7 @@ enum Call {
 
 enum Next {
     Frame(Option<Message>),
-    Opened(Option<Box<Opened>>),
+    Opened(io::Result<Box<Opened>>),
     Tried(usize, Trial),
     Alarm,
     LeaderKilled,
@@ -178,13 +179,17 @@ impl Node {
                 },
                 Next::Frame(Some(Message::Close(_)) | None) => self.close(),
                 Next::Frame(Some(_)) => {}
-                Next::Opened(Some(opened)) => {
+                Next::Opened(Ok(opened)) => {
                     let Opened { socket, local, remote } = *opened;
                     self.opening = None;
                     self.socket = Some(socket);
                     self.feed(Input::ControlOpened { local, remote });
                 }
-                Next::Opened(None) => self.close(),
+                Next::Opened(Err(error)) if is_overload(&error) => {
+                    self.disconnect();
+                    self.feed(Input::ControlShed);
+                }
+                Next::Opened(Err(_)) => self.close(),
                 Next::Tried(server, trial) => self.feed(Input::ServerTried { server, trial }),
                 Next::Alarm => self.agent.handle_timeout(Instant::now()),
                 Next::Probing => {
@@ -311,7 +316,7 @@ impl Node {
 
         let opening = self.dial(server);
         self.trials.push(Box::pin(async move {
-            let Some(mut opened) = opening.await else { return (server, Trial::Failed) };
+            let Ok(mut opened) = opening.await else { return (server, Trial::Failed) };
             let _ = opened.socket.send(Message::Close(None)).await;
             (server, Trial::Opened)
         }));

@@ -35,7 +35,7 @@ pub struct StormArgs {
     #[arg(long, value_name = "JOINS", value_parser = clap::value_parser!(u32).range(1..))]
     pub capacity: Option<u32>,
     /// The most nodes that are trying to join during a storm. Further nodes start late.
-    #[arg(long, default_value_t = 2000, value_name = "NODES")]
+    #[arg(long, default_value_t = 4000, value_name = "NODES")]
     pub max_waiting: u32,
 }
 
