@@ -448,13 +448,6 @@ impl Driver {
     }
 
     fn feed(&mut self, input: Input<'_>) {
-        // A full node gives up its idle paths, oldest first, before it rejects a new peer.
-        while self.parts.agent.lacks_room_for(&input) {
-            self.collect_idle_paths(Instant::now());
-            let Some(idle) = self.idle.poll_timeout().and_then(|at| self.idle.pop_due(at)) else { break };
-            self.release(idle);
-        }
-
         self.parts.agent.handle(Instant::now(), input);
     }
 

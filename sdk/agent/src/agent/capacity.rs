@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
+use meetpoint_proto::wire::{ClientMessage, Refusal};
 use meetpoint_proto::{Code, NodeId, TicketId};
 use web_time::{Duration, Instant};
 
 use super::Agent;
-use crate::api::{Input, Limit, Output};
+use crate::api::{Limit, Output};
 
 /// The maximum number of active tickets for one peer. The total may be `max_peers` higher.
 const MAX_TICKETS: usize = 256;
@@ -70,14 +70,6 @@ impl Tickets {
 }
 
 impl Agent {
-    /// Returns whether this input introduces a peer that would exceed `max_peers`. If so, first use
-    /// [`Input::Release`] on a path that has no connections.
-    #[must_use]
-    pub fn lacks_room_for(&self, input: &Input<'_>) -> bool {
-        let Input::ControlMessage(ServerMessage::Introduction(introduction)) = input else { return false };
-        self.is_full() && !self.peers.contains_key(&introduction.certificate.node_id)
-    }
-
     pub(super) fn is_full(&self) -> bool {
         self.peers.len() >= self.env.max_peers
     }

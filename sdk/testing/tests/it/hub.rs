@@ -22,6 +22,22 @@ async fn a_full_hub_names_and_counts_its_limit() {
 }
 
 #[tokio::test]
+async fn a_full_hub_keeps_the_path_that_a_peer_may_reuse() {
+    let server = TestServer::start().unwrap();
+    let hub = server.builder("hub").max_peers(1).queue_connections(true).start().await.unwrap();
+    let alice = server.node("alice").await.unwrap();
+    let bob = server.node("bob").await.unwrap();
+
+    drop(alice.connect("hub").await.unwrap());
+    hub.accept().await.unwrap().closed().await;
+
+    // On a slow machine, the path may have expired, and Bob gets its place.
+    let outcomes = [bob.connect("hub").await, alice.connect("hub").await];
+    let ([Ok(_), Err(error)] | [Err(error), Ok(_)]) = outcomes else { panic!("{outcomes:?}") };
+    assert!(error.to_string().contains("max_peers"), "{error}");
+}
+
+#[tokio::test]
 async fn the_accept_queue_grows_with_the_peers() {
     const PEERS: usize = 11;
     const CONNECTIONS_PER_PEER: usize = 6;
