@@ -14,7 +14,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use web_time::{Duration, Instant};
 
-use crate::api::{AllocationId, Config, DEFAULT_MAX_PEERS, Event, Output, Socket, StreamId};
+use crate::api::{AllocationId, Config, DEFAULT_MAX_PEERS, Event, Limit, Output, Socket, StreamId};
 use crate::counters::Counters;
 use crate::keepalive::Keepalive;
 use crate::route::Route;
@@ -41,6 +41,8 @@ pub(crate) struct Env {
     pub(crate) has_rules: bool,
     /// Whether the node's owner has exhausted the daily relay quota.
     pub(crate) is_over_relay_quota: bool,
+    /// A limit of a relay, and the time until which it is the likely cause of failed attempts.
+    pub(crate) relay_limit: Option<(Limit, Instant)>,
     pub(crate) relay_quota_lifted_at: Option<Instant>,
     /// The node is dormant or suspended.
     pub(crate) is_resting: bool,
@@ -106,6 +108,7 @@ impl Env {
             pass: None,
             has_rules: false,
             is_over_relay_quota: false,
+            relay_limit: None,
             relay_quota_lifted_at: None,
             is_resting: false,
             is_page: false,

@@ -421,8 +421,7 @@ impl Agent {
             } else if was_overloaded {
                 self.retry_after_overload(now, number);
             } else {
-                let refusal = Refusal::new(Code::NoPath).detail(plan);
-                self.fail_request(now, number, self.relay_limit_error(now).unwrap_or(refusal));
+                self.fail_request(now, number, Refusal::new(Code::NoPath).detail(plan));
             }
         }
 

@@ -41,11 +41,20 @@ impl Agent {
     }
 
     /// Replaces the hint of an error that the relay would have prevented.
-    pub(super) fn explain_relay_quota(&self, refusal: Refusal) -> Refusal {
-        if self.env.is_over_relay_quota && matches!(refusal.code, Code::NoPath | Code::NoCandidates) {
-            Refusal { hint: HINT.to_owned(), ..Refusal::new(Code::NoPath) }
-        } else {
-            refusal
+    pub(super) fn explain_relay_quota(&self, now: Instant, refusal: Refusal) -> Refusal {
+        if !matches!(refusal.code, Code::NoPath | Code::NoCandidates) {
+            return refusal;
+        }
+        if self.env.is_over_relay_quota {
+            return Refusal { hint: HINT.to_owned(), ..Refusal::new(Code::NoPath) };
+        }
+
+        match self.env.relay_limit {
+            Some((limit, until)) if now < until => {
+                let hint = format!("the limit `{}` was reached: {}", limit.name(), limit.advice());
+                Refusal { hint, ..refusal }
+            }
+            _ => refusal,
         }
     }
 }

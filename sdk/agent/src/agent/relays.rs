@@ -6,12 +6,11 @@
 
 use std::net::SocketAddr;
 
-use meetpoint_proto::wire::Refusal;
-use meetpoint_proto::{Code, Mapping, NodeId};
+use meetpoint_proto::{Mapping, NodeId};
 use web_time::Instant;
 
 use super::{Agent, Peer};
-use crate::api::{CandidatePair, Limit, Output, Socket, StreamId};
+use crate::api::{CandidatePair, Output, Socket, StreamId};
 use crate::path::{self, PathAgent};
 use crate::relay::{self, Demand, RelayEvent, RelaySet, Relays, Use};
 use crate::requests::Purpose;
@@ -233,14 +232,6 @@ impl Agent {
         } else {
             self.with_relays(now, |relays, cx| relays.run_clients(now, cx.env));
         }
-    }
-
-    /// Returns the error for a failed connection attempt if a relay has no room for more peers.
-    pub(super) fn relay_limit_error(&self, now: Instant) -> Option<Refusal> {
-        let limit = Limit::RelayedPeers;
-        let detail = format!("the limit `{}` was reached: {}", limit.name(), limit.advice());
-
-        self.relays.is_full(now).then(|| Refusal::new(Code::NoPath).detail(detail))
     }
 
     /// Advances the replacement of outdated allocations at all relays.

@@ -138,7 +138,7 @@ impl Agent {
         let Some(request) = self.requests.take(number) else { return };
         match request.purpose {
             Purpose::Application(request) => {
-                let refusal = self.explain_relay_quota(refusal);
+                let refusal = self.explain_relay_quota(now, refusal);
                 self.env.push(Output::ConnectEnded { request, result: Err(refusal) });
             }
             Purpose::Repair(peer) => self.schedule_repair(now, peer),

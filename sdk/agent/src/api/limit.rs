@@ -15,6 +15,8 @@ pub enum Limit {
     Cpu,
     /// The peers that the node can reach through one relay.
     RelayedPeers,
+    /// The allocations that a relay grants in total, to one user, or to one IP address.
+    RelayAllocations,
     /// The received data that the application has not read yet.
     ReceiveBudget,
     /// The connections of one protocol or service that wait to be accepted.
@@ -38,6 +40,7 @@ impl Limit {
             Self::ConnectionAttempts => "connection_attempts",
             Self::Cpu => "cpu",
             Self::RelayedPeers => "relayed_peers",
+            Self::RelayAllocations => "relay_allocations",
             Self::ReceiveBudget => "receive_budget",
             Self::AcceptQueue => "accept_queue",
             Self::Handshakes => "handshakes",
@@ -59,6 +62,10 @@ impl Limit {
             Self::RelayedPeers => {
                 "the relay cannot carry more peers of this node; upgrade the server, or raise its \
                  `--relay-peers` or `--relay-allocations`"
+            }
+            Self::RelayAllocations => {
+                "the relay has no allocation left for this node; try again later, or raise the \
+                 `--relay-allocations` limit that the server's log reports"
             }
             Self::ReceiveBudget => "peers must wait; read or close unused streams, or raise `receive_budget`",
             Self::AcceptQueue => "new connections are closed; call `accept` in a loop that does not block",

@@ -169,8 +169,6 @@ pub(crate) struct Client {
     queued: VecDeque<TurnRequest>,
     peers: BTreeMap<SocketAddr, Peer>,
     numbers: Numbers,
-    /// When a peer was last rejected because of a limit.
-    full_at: Option<Instant>,
     timers: Timers<Timer>,
     events: VecDeque<ClientEvent>,
 }
@@ -205,7 +203,6 @@ impl Client {
             queued: VecDeque::new(),
             peers: BTreeMap::new(),
             numbers: Numbers::default(),
-            full_at: None,
             timers: Timers::default(),
             events: VecDeque::new(),
         };

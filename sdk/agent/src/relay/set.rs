@@ -215,11 +215,6 @@ impl RelaySet {
         }
     }
 
-    /// Returns whether any allocation has recently had no room for a peer.
-    pub(crate) fn is_full(&self, now: Instant) -> bool {
-        self.all().flat_map(|relays| relays.clients.values()).any(|client| client.is_full(now))
-    }
-
     pub(crate) fn allocations(&self) -> &Allocations {
         &self.allocations
     }

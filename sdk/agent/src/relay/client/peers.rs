@@ -111,7 +111,7 @@ impl Client {
 
         let peer = self.peers.entry(remote).or_insert_with(|| Peer::new(now));
         let Some(number) = self.numbers.assign(now, remote) else {
-            self.report_full(env, now);
+            report_full(env, now);
             self.handle_bind_failed(now, remote);
             return None;
         };
@@ -145,23 +145,13 @@ impl Client {
     }
 
     /// Returns whether another peer can be added, and reports the limit if not.
-    fn check_room(&mut self, env: &mut Env, now: Instant) -> bool {
+    fn check_room(&self, env: &mut Env, now: Instant) -> bool {
         let has_room = self.peers.len().max(self.queued.len()) < MAX_ADDRESSES;
         if !has_room {
-            self.report_full(env, now);
+            report_full(env, now);
         }
 
         has_room
-    }
-
-    pub(super) fn report_full(&mut self, env: &mut Env, now: Instant) {
-        self.full_at = Some(now);
-        env.push(Output::LimitReached(Limit::RelayedPeers));
-    }
-
-    /// Returns whether a peer was recently rejected because of a limit.
-    pub(crate) fn is_full(&self, now: Instant) -> bool {
-        self.full_at.is_some_and(|at| now < at + FULL_PERIOD)
     }
 
     /// Sends a request as soon as fewer than [`MAX_IN_FLIGHT`] are in flight.
@@ -290,4 +280,10 @@ impl Client {
             self.events.push_back(ClientEvent::PeerRemoved { remote });
         }
     }
+}
+
+/// Reports that an allocation has no room for another peer.
+pub(super) fn report_full(env: &mut Env, now: Instant) {
+    env.relay_limit = Some((Limit::RelayedPeers, now + FULL_PERIOD));
+    env.push(Output::LimitReached(Limit::RelayedPeers));
 }

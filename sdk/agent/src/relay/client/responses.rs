@@ -11,10 +11,11 @@ use std::net::SocketAddr;
 use meetpoint_proto::addr;
 use web_time::{Duration, Instant};
 
-use super::peers::{PEER_RETRY_DELAY, PERMISSION_REFRESH_INTERVAL};
+use super::peers::{PEER_RETRY_DELAY, PERMISSION_REFRESH_INTERVAL, report_full};
 use super::{
     Client, ClientEvent, FIRST_RTO, Phase, REFUSED_RETRY_DELAY, RETRY_DELAY, TIMED_OUT, Transaction,
 };
+use crate::api::{Limit, Output};
 use crate::env::Env;
 use crate::stun::{Class, Datagram, TransactionId, TurnRequest};
 
@@ -171,8 +172,13 @@ impl Client {
     pub(super) fn handle_error(&mut self, env: &mut Env, now: Instant, id: TransactionId, code: u16) {
         let Some(Transaction { request, .. }) = self.remove_transaction(id) else { return };
 
-        if code == 508 && matches!(request, TurnRequest::Permit(_) | TurnRequest::Bind { .. }) {
-            self.report_full(env, now);
+        match (&request, code) {
+            (TurnRequest::Permit(_) | TurnRequest::Bind { .. }, 508) => report_full(env, now),
+            (TurnRequest::Allocate { .. }, 486 | 508) if !env.is_over_relay_quota => {
+                env.relay_limit = Some((Limit::RelayAllocations, now + retry_delay(code)));
+                env.push(Output::LimitReached(Limit::RelayAllocations));
+            }
+            _ => {}
         }
 
         match (request, code) {

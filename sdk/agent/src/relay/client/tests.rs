@@ -295,6 +295,7 @@ fn refused_request_is_retried_later() {
         let mut second = rig.client(access(second_session, 3600));
         let news = rig.carry(&mut second);
         assert_eq!(news, [ClientEvent::Failed { retry }]);
+        assert!(matches!(rig.env.relay_limit, Some((crate::Limit::RelayAllocations, _))));
     }
 }
 

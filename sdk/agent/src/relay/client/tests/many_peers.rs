@@ -61,7 +61,7 @@ fn small_server_limit_is_reported_and_rejected_peers_get_no_checks() {
     let rejected = SocketAddr::new(peer(0).ip(), 2);
     client.bind(&mut rig.env, rig.now, rejected);
     assert_eq!(rig.carry(&mut client), []);
-    assert!(rig.limits_reached == 1 && client.is_full(rig.now));
+    assert!(rig.limits_reached == 1 && rig.env.relay_limit.is_some());
     assert!(!is_reachable(&mut rig, &mut client, rejected));
     assert!(is_reachable(&mut rig, &mut client, peer(0)));
 }
@@ -106,5 +106,5 @@ fn tables_are_bounded() {
 
     assert_eq!((client.peers.len(), client.remotes().count()), (MAX_ADDRESSES, MAX_CHANNELS));
     assert_eq!(client.transactions.len(), MAX_IN_FLIGHT);
-    assert!(client.is_full(rig.now));
+    assert!(rig.env.relay_limit.is_some());
 }
