@@ -38,12 +38,15 @@ pub(super) use standby::Via;
 const CONSENT_INTERVAL: Duration = Duration::from_secs(5);
 /// The interval between consent checks while a check is unanswered.
 const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The same for a peer that responds slowly. Treating an overloaded peer as unreachable would cause
+/// more checks and introductions, and keep it overloaded. Consent still expires within 30 seconds.
+const MAX_RETRY_INTERVAL: Duration = Duration::from_millis(2_400);
 /// The number of consecutive unanswered checks after which a pair is dropped. Reaching this limit
-/// takes at most five seconds. With 25% loss in each direction, a false positive occurs once every
+/// usually takes five seconds. With 25% loss in each direction, a false positive occurs once every
 /// few hours.
 const MAX_UNANSWERED: u32 = 10;
 /// The number of consecutive unanswered checks after which another pair is selected if possible.
-/// Reaching this limit takes at most two seconds, and the unresponsive pair continues to be
+/// Reaching this limit usually takes two seconds, and the unresponsive pair continues to be
 /// checked. With 25% loss in each direction, a false positive occurs every few minutes and is
 /// corrected by the next response.
 pub(super) const FAILOVER_THRESHOLD: u32 = 4;
@@ -187,6 +190,8 @@ pub(super) struct Pairs {
     inbound: VecDeque<CandidatePair>,
     /// The time of the next consent check on each pair.
     consent: SmallTimers<CandidatePair>,
+    /// A decaying maximum of the selected pair's RTT, up to [`MAX_RETRY_INTERVAL`].
+    peak_rtt: Duration,
 }
 
 impl Pairs {
@@ -341,6 +346,9 @@ impl Pairs {
         // Rating the relay needs the number of unanswered checks, so it must precede the update.
         self.rate_relay(now, response);
         self.update_pair(response, kind);
+        if self.selected.is_none_or(|selected| selected == pair) {
+            self.peak_rtt = response.rtt.clamp(self.peak_rtt * 3 / 4, MAX_RETRY_INTERVAL);
+        }
 
         let interval = self.consent_interval(now, response);
         self.consent.set(pair, Some(now + interval));
@@ -568,7 +576,7 @@ impl Pairs {
 
             valid.unanswered += 1;
             let unanswered = valid.unanswered;
-            self.consent.set(pair, Some(now + CONSENT_RETRY_INTERVAL));
+            self.consent.set(pair, Some(now + CONSENT_RETRY_INTERVAL.max(self.peak_rtt)));
             self.on_relay_check_due(now, pair);
 
             return Some((pair, unanswered));

@@ -61,6 +61,23 @@ fn slightly_quicker_pair_is_selected_after_a_while() {
     }
 }
 
+#[test]
+fn a_slow_peer_is_not_mistaken_for_an_unreachable_one() {
+    let mut pairs = pairs();
+    let start = start_of_time();
+    pairs.on_response(start, &answer(1, 3_000), MS);
+    pairs.mark_busy(start);
+
+    let mut checks = Vec::new();
+    while let Some(now) = pairs.deadline() {
+        pairs.next_consent(now);
+        checks.push(now - start);
+    }
+
+    assert!(checks[FAILOVER_THRESHOLD as usize - 1] > checks[0] + 6_000 * MS);
+    assert!(checks[MAX_UNANSWERED as usize] <= 30_000 * MS && !pairs.is_valid(pair(1)));
+}
+
 /// Within ten seconds where data flows; elsewhere within a keepalive and the five seconds of repetitions.
 #[test]
 fn silent_pair_is_dropped_and_another_takes_over() {
