@@ -45,6 +45,7 @@ mod checks;
 mod context;
 mod data_channel;
 mod detours;
+mod doubts;
 mod guesses;
 mod keys;
 mod pace;
@@ -299,6 +300,7 @@ pub(crate) struct PathAgent {
     validation: Option<PathValidation>,
     /// The earliest time at which a new connection can trigger another validation.
     next_reuse_validation: Option<Instant>,
+    doubts: doubts::Doubts,
     detector: Detector,
     /// The peer's private addresses that have already been checked from the current network.
     tried_private: Vec<SocketAddr>,
@@ -331,6 +333,7 @@ impl PathAgent {
             tickets: SmallMap::default(),
             validation: None,
             next_reuse_validation: None,
+            doubts: doubts::Doubts::default(),
             tried_private: Vec::new(),
             detector: Detector::default(),
             detours: Detours::default(),
@@ -580,10 +583,14 @@ impl PathAgent {
         while let Some((pair, unanswered)) = self.pairs.next_consent(now) {
             let Some(ticket) = self.keys.proven() else { continue };
 
-            // If pacing blocks the check, treat it as lost. It will be retried shortly.
-            let _ = self.send_check(now, cx, ticket, pair);
+            // A check that pacing blocks counts as lost. Retries on the selected pair are exempt,
+            // or a few tickets could use up the allowance and make a working path expire.
+            let is_paced = self.send_check(now, cx, ticket, pair).is_err();
             if self.pairs.selected() == Some(pair) {
                 selected_unanswered = unanswered;
+                if is_paced && unanswered > 1 {
+                    self.send_unpaced(now, cx, ticket, pair, None);
+                }
             }
         }
 
@@ -625,6 +632,8 @@ impl PathAgent {
         }
 
         if self.needs_stream() {
+            // Earlier introductions could not use this allocation.
+            self.doubts.allow_next(now);
             self.ask_for_relayed_pairs(now, cx);
         }
     }

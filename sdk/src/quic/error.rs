@@ -55,7 +55,7 @@ pub enum ConnectError {
     Refused,
     /// A path to the peer exists, but the handshake did not complete in time.
     #[error(
-        "the handshake with the peer timed out after {} s; the peer may be overloaded (limit `handshakes`)",
+        "the handshake with the peer timed out after {} s; the peer or its link may be overloaded",
         HANDSHAKE_TIMEOUT.as_secs()
     )]
     TimedOut,

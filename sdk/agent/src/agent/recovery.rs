@@ -9,6 +9,9 @@ use crate::control::Urgency;
 
 /// The delay between gaining an address and checking it, so that its routes are in place.
 const NEW_ADDRESS_DELAY: Duration = Duration::from_secs(1);
+/// With this many peers, a node does not abandon a slow server quickly. Some of its paths are always
+/// in doubt, and rejoining causes an introduction for every peer that uses the relay.
+const MANY_PEERS: usize = 32;
 
 impl Agent {
     /// Records whether a connection to `peer` is waiting for a path.
@@ -29,14 +32,17 @@ impl Agent {
 
     /// Tells the control machine how much the node needs its server.
     pub(super) fn review_urgency(&mut self, now: Instant) {
-        let urgency =
-            if !self.stranded.is_empty() || !self.repairs.is_empty() || self.requests.is_any_urgent() {
-                Urgency::Urgent
-            } else if !self.peers.is_empty() || !self.requests.is_empty() {
-                Urgency::Active
-            } else {
-                Urgency::Idle
-            };
+        let is_waiting =
+            !self.stranded.is_empty() || !self.repairs.is_empty() || self.requests.is_any_urgent();
+        let is_patient = self.control.is_member() && self.peers.len() >= MANY_PEERS;
+
+        let urgency = if is_waiting && !is_patient {
+            Urgency::Urgent
+        } else if !self.peers.is_empty() || !self.requests.is_empty() {
+            Urgency::Active
+        } else {
+            Urgency::Idle
+        };
 
         self.control.set_urgency(&mut self.env, now, urgency);
     }

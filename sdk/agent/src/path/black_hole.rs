@@ -16,7 +16,7 @@ use meetpoint_proto::explain::BlackHole;
 use web_time::{Duration, Instant};
 
 use super::context::{Context, SentCheck};
-use super::{Output, PathAgent, Reason, Timer};
+use super::{Output, PathAgent, Timer};
 use crate::api::{CandidatePair, DataLoss};
 
 /// The length of a probe: QUIC's least packet size (RFC 9000, section 14).
@@ -172,7 +172,7 @@ impl PathAgent {
             // A ticket checks relayed pairs only while data waits.
             self.pairs.mark_busy(now);
             self.push(Output::Allocate);
-            self.push(Output::Introduce(Reason::Roam));
+            self.doubt(now);
         }
     }
 

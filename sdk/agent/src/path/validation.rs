@@ -110,7 +110,7 @@ impl PathAgent {
             self.pairs.check_responsive_pairs(now);
             self.push(Output::Observe { since: None });
         } else if unanswered == FAILOVER_THRESHOLD && is_alone {
-            self.push(Output::Introduce(Reason::Roam));
+            self.doubt(now);
         }
     }
 
@@ -235,7 +235,7 @@ impl PathAgent {
                 // The peer may have had a reason: if it is this node's NAT, only the server can tell.
                 self.push(Output::Observe { since: Some(since) });
                 if cause == Cause::Reused {
-                    self.push(Output::Introduce(Reason::Roam));
+                    self.doubt(now);
                 }
             }
             REPLACEMENT_WINDOW
