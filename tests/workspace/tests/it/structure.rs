@@ -129,8 +129,8 @@ const CRATES: [(&str, &[&str]); 10] = [
         "sdk/agent/src",
         &[
             "data_channel",
-            "api counters keepalive requests small stun synthetic",
-            "backoff network route",
+            "api counters keepalive small stun synthetic",
+            "backoff network requests route",
             "env",
             "testing",
             "control leases nat path rooms",

@@ -106,7 +106,7 @@ impl Rig {
         loop {
             let mut answers = Vec::new();
             while let Some(output) = self.env.pop() {
-                if matches!(output, Output::LimitReached(crate::api::Limit::RelayedPeers)) {
+                if matches!(output, Output::LimitReached(_)) {
                     self.limits_reached += 1;
                     continue;
                 }
@@ -295,7 +295,7 @@ fn refused_request_is_retried_later() {
         let mut second = rig.client(access(second_session, 3600));
         let news = rig.carry(&mut second);
         assert_eq!(news, [ClientEvent::Failed { retry }]);
-        assert!(matches!(rig.env.relay_limit, Some((crate::Limit::RelayAllocations, _))));
+        assert!(matches!(rig.env.relay_limit, Some((crate::api::Limit::RelayAllocations, _))));
     }
 }
 
