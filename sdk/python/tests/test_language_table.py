@@ -34,7 +34,7 @@ TELLTALE_NAMES = {
     "WebRTC adapter": "webrtc",
     "Path diagnosis": "explain",
     "Node events": "event",
-    "Peer list": "peers",
+    "Peer list": "(?<!max_)peers",
     "Leases": "(?<!re)lease",
     "Logs": "log",
     "Cluster layer": "^(meetpoint_)?cluster",
