@@ -36,9 +36,6 @@ const PRESSURE_DIVISOR: usize = 16;
 const FRAME_OVERHEAD_BYTES: usize = 64;
 /// Relayed data that has waited this long is dropped, whatever the reason for the wait.
 const MAX_DATA_AGE: Duration = Duration::from_secs(2);
-/// Frames up to this size are not dropped to slow a sender down. They carry acknowledgments,
-/// connectivity checks, audio and short requests, which contribute little to a backlog.
-const MAX_SMALL_FRAME_BYTES: usize = 512;
 /// An empty queue keeps memory for at most this many frames.
 const IDLE_CAPACITY: usize = 128;
 
@@ -210,7 +207,7 @@ impl Queue {
 
         let backlog = self.backlog.get_or_insert_with(|| Backlog::new(now));
         backlog.record(now, len, self.data_bytes);
-        len > MAX_SMALL_FRAME_BYTES && backlog.take_drop()
+        backlog.take_drop(len)
     }
 }
 

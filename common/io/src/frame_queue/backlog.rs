@@ -20,6 +20,11 @@ pub(super) const TARGET_DELAY: Duration = Duration::from_millis(5);
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The stream is speeding up if an interval exceeds the best earlier one by this fraction.
 const SPEEDUP_DIVISOR: usize = 4;
+/// Frames up to this size are not dropped to slow a sender down. They carry acknowledgments,
+/// connectivity checks, audio and short requests, which contribute little to a backlog.
+const MAX_SMALL_FRAME_BYTES: usize = 512;
+/// Large frames keep at least this multiple of the capacity that small frames use.
+const LARGE_TO_SMALL_RATIO: usize = 4;
 
 /// A period during which every frame has waited for at least [`TARGET_DELAY`].
 #[derive(Debug)]
@@ -31,6 +36,9 @@ pub(super) struct Backlog {
     /// The smallest size that the queue has had, and whether it was reached in this interval.
     least_queued_bytes: usize,
     has_shrunk: bool,
+    /// The bytes of the large and the small frames that were written in this interval.
+    large_bytes: usize,
+    small_bytes: usize,
     pending_drops: usize,
     /// This doubles each time, in case there are many senders or they do not react.
     next_drops: usize,
@@ -44,6 +52,8 @@ impl Backlog {
             most_drained_bytes: 0,
             least_queued_bytes: usize::MAX,
             has_shrunk: false,
+            large_bytes: 0,
+            small_bytes: 0,
             pending_drops: 0,
             next_drops: 1,
         }
@@ -63,9 +73,19 @@ impl Backlog {
     }
 
     /// Returns whether a frame should be dropped now, and if so counts it as dropped.
-    pub(super) fn take_drop(&mut self) -> bool {
-        let is_due = self.pending_drops > 0;
-        self.pending_drops -= usize::from(is_due);
+    pub(super) fn take_drop(&mut self, len: usize) -> bool {
+        if len <= MAX_SMALL_FRAME_BYTES {
+            self.small_bytes += len;
+            return false;
+        }
+
+        // Losses cause connectivity checks, which must not displace the data that they protect.
+        let is_due = self.pending_drops > 0 && self.large_bytes >= LARGE_TO_SMALL_RATIO * self.small_bytes;
+        if is_due {
+            self.pending_drops -= 1;
+        } else {
+            self.large_bytes += len;
+        }
         is_due
     }
 
@@ -80,6 +100,8 @@ impl Backlog {
         self.review_at = now + INTERVAL;
         self.most_drained_bytes = self.most_drained_bytes.max(self.drained_bytes);
         self.drained_bytes = 0;
+        self.large_bytes = 0;
+        self.small_bytes = 0;
         self.has_shrunk = false;
     }
 }

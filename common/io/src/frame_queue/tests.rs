@@ -166,6 +166,22 @@ fn a_flood_delays_responses_and_small_packets_but_does_not_drop_them() {
 }
 
 #[test]
+fn small_packets_do_not_starve_large_ones() {
+    let mut line = Line::new();
+    let mut large = 0;
+    for now_ms in 0..20_000 {
+        // Each kind could fill the line by itself.
+        assert!(line.push(packet(now_ms, 125)));
+        if now_ms % 10 == 0 {
+            assert!(line.push(packet(now_ms, PACKET_BYTES)));
+        }
+        large += line.step(1).iter().filter(|frame| frame.len() == PACKET_BYTES).count();
+    }
+
+    assert!(large > 800, "{large}");
+}
+
+#[test]
 fn a_stalled_stream_keeps_only_its_responses() {
     let mut line = Line::new();
     let packets = (0..10_000).take_while(|_| line.push(packet(0, PACKET_BYTES))).count();
