@@ -186,7 +186,7 @@ impl Driver {
         let (control_events, control) = mpsc::channel(CONTROL_QUEUE);
         let (probe_datagrams, probed) = mpsc::channel(STUN_BATCH);
         let (trials, tried) = mpsc::channel(TRIAL_QUEUE);
-        let (stream_events, streamed) = mpsc::channel(STUN_BATCH);
+        let (stream_events, streamed) = mpsc::channel(parts.stun.max_capacity());
         let (data_channel_reporter, data_channel_reports) = mpsc::channel(STUN_BATCH);
         let (passes, fetched) = mpsc::channel(1);
         let portmap = reopen::start_portmap(&parts, &tasks);
@@ -469,7 +469,24 @@ impl Driver {
         }
     }
 
+    /// Handles the packets that arrived before a ping. The server uses the delay of the response to
+    /// pace this node's introductions.
+    fn handle_queued_packets(&mut self) {
+        for _ in 0..self.parts.stun.len().max(self.streamed.len()) {
+            if let Ok(datagram) = self.parts.stun.try_recv() {
+                self.datagram(datagram.socket, datagram.received, datagram.source, &datagram.bytes);
+            }
+            if let Ok(event) = self.streamed.try_recv() {
+                self.stream_event(event);
+            }
+            self.perform();
+        }
+    }
+
     fn control_event(&mut self, number: u64, event: ControlEvent) {
+        if matches!(event, ControlEvent::Message(ServerMessage::Ping { .. })) {
+            self.handle_queued_packets();
+        }
         if number != self.channel_number {
             return;
         }

@@ -12,6 +12,7 @@ use meetpoint_proto::Code;
 use meetpoint_proto::wire::{ClientMessage, Offer, Refusal, ServerMessage, encode};
 
 use crate::api::{ConnId, Disconnect, Event, Output};
+use crate::returns::CUT_OFF_TIMEOUT;
 use crate::state::{Conn, Phase, Presence, Request, Timer};
 use crate::{Broker, millis};
 
@@ -280,8 +281,12 @@ impl Broker {
         }
 
         self.end_standing(now, conn, &mut presence, !silent);
-        self.expect_return(now, &presence, departure == Departure::CutOff);
-        if departure == Departure::CutOff {
+
+        // A node on a congested link replaces a control connection that has stalled.
+        let has_lagged = presence.pace.as_ref().is_some_and(|pace| pace.has_lagged(now, CUT_OFF_TIMEOUT));
+        let is_expected = departure == Departure::CutOff || (silent && has_lagged);
+        self.expect_return(now, &presence, is_expected);
+        if is_expected {
             self.retry_waiting_for_absent(now, &presence);
         }
         let contenders = std::mem::take(&mut presence.contenders);

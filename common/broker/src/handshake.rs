@@ -327,16 +327,7 @@ impl Broker {
             return Err(Refusal::new(Code::Removed));
         }
 
-        // The limits do not apply to a node that is already online, since it is only replacing its
-        // own session.
-        let is_online = cluster.members.contains_key(&node);
-        if self.is_full() && !is_online {
-            return Err(self.full_refusal());
-        }
-        let is_source_full = self.sources.members(source) >= self.limits.members_per_source;
-        if is_source_full && !is_online {
-            return Err(Refusal::new(Code::SourceFull));
-        }
+        self.check_member_limits(source, cluster.members.contains_key(&node))?;
 
         if let Some(home) = &cluster.config.home {
             let until_unix_s = check_visitor(joining, home, now_s)?;
@@ -431,7 +422,7 @@ impl Broker {
         let revoked = cluster.newest_revocations(now_unix_ms / 1000);
         let cluster = &self.clusters[&joining.cluster];
         let origin_error = self.check_origin(conn, &cluster.config, joining.hello.page).err();
-        if let Some(refusal) = origin_error.or_else(|| self.check_vacancy(&joining)) {
+        if let Some(refusal) = origin_error.or_else(|| self.check_vacancy(source.ip(), &joining)) {
             return self.refuse(now, conn, refusal);
         }
 
@@ -478,15 +469,27 @@ impl Broker {
     }
 
     /// Returns a temporary error if the node cannot get a session now.
-    fn check_vacancy(&self, joining: &Joining) -> Option<Refusal> {
+    fn check_vacancy(&self, source: IpAddr, joining: &Joining) -> Option<Refusal> {
         let is_online = self.clusters[&joining.cluster].members.contains_key(&joining.hello.node_id);
 
         if is_online && joining.is_early {
             // The node may have abandoned this request while the registry was checking it.
             Some(Refusal::new(Code::RateLimited).detail("the node has just joined on another connection"))
         } else {
-            (!is_online && self.is_full()).then(|| self.full_refusal())
+            self.check_member_limits(source, is_online).err()
         }
+    }
+
+    /// The limits do not apply to a node that is online, since it only replaces its own session.
+    fn check_member_limits(&self, source: IpAddr, is_online: bool) -> Result<(), Refusal> {
+        if !is_online && self.is_full() {
+            return Err(self.full_refusal());
+        }
+        if !is_online && self.sources.members(source) >= self.limits.members_per_source {
+            return Err(Refusal::new(Code::SourceFull));
+        }
+
+        Ok(())
     }
 
     /// Closes the sessions that conflict with a new join. A node can only have one session per

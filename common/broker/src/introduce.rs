@@ -135,6 +135,7 @@ impl Broker {
         self.note_pair(now, [requester_conn, target_conn], ticket);
         self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.ticket_lifetime));
         self.schedule_retry(now, ticket);
+        self.schedule_deferral(now, ticket);
 
         self.send_relay_list(requester_conn);
         self.send_relay_list(target_conn);

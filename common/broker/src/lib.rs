@@ -321,6 +321,8 @@ impl Broker {
                 Timer::Request(conn, request) => self.request_timeout(now, conn, request),
                 Timer::Ticket(ticket) => self.ticket_timeout(now, ticket),
                 Timer::Started(ticket) => self.end_turn(ticket),
+                Timer::Expiring(ticket) => self.defer_if_target_lags(now, ticket),
+                Timer::Pace(conn) => self.measure_lag(now, conn),
                 Timer::Review(conn, review) => self.run_review(now, conn, review),
                 Timer::Retry(ticket) => self.retry(now, ticket),
                 Timer::Lease(key) => self.lease_due(now, key.0, key.1),

@@ -14,6 +14,7 @@ use meetpoint_proto::wire::{Refusal, SENDS_PINGS, ServerMessage};
 use crate::api::{ConnId, HolderOrder, HolderReport, Output};
 use crate::keepalive::{KeepaliveAction, KeepaliveTiming};
 use crate::state::{Presence, Timer};
+use crate::turns::PACE_SEQ;
 use crate::{Broker, Limits, millis};
 
 /// The time by which the ping of such a node may be late.
@@ -76,6 +77,10 @@ impl Broker {
     }
 
     pub(crate) fn pong(&mut self, now: Instant, conn: ConnId, seq: u64) {
+        if seq == PACE_SEQ {
+            return self.handle_pace_pong(now, conn);
+        }
+
         let takes_orders = self.conns.get(&conn).is_some_and(|state| state.takes_orders);
         let Some(presence) = self.presence_mut(conn) else { return };
         if presence.ping.pong(now, seq).is_none() {

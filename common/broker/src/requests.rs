@@ -81,7 +81,7 @@ impl Broker {
 
         match self.resolve_target(now, conn, &peer) {
             Ok(target) => {
-                if self.wait_for_turn(conn, request, target) {
+                if self.wait_for_turn(now, conn, request, target) {
                     return;
                 }
 

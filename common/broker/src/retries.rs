@@ -37,6 +37,17 @@ impl Broker {
     /// Reintroduces the nodes of a stalled ticket.
     pub(crate) fn retry(&mut self, now: Instant, ticket: TicketId) {
         let Some((_, cause)) = self.plan_retry(ticket) else { return };
+
+        // If a node is merely slow, another attempt would only add to its load.
+        let has_lagged = |conn| self.has_lagged(now, conn, RETRY_DELAY);
+        if self
+            .tickets
+            .get(&ticket)
+            .is_some_and(|record| has_lagged(record.asker) || has_lagged(record.target))
+        {
+            return self.timers.set(Timer::Retry(ticket), Some(now + RETRY_DELAY));
+        }
+
         let Some(record) = self.tickets.get_mut(&ticket) else { return };
         record.retry_from = None;
         let requester = record.asker;

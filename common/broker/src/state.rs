@@ -10,6 +10,7 @@ mod directory;
 mod groups;
 mod leases;
 mod names;
+mod pace;
 mod paths;
 mod presence;
 mod refused;
@@ -38,6 +39,7 @@ pub(crate) use class_counts::ClassCounts;
 pub(crate) use cluster::Cluster;
 pub(crate) use directory::{DirectoryEntry, DirectoryVersion};
 pub(crate) use leases::{Expiry, Turn};
+pub(crate) use pace::{INITIAL_WINDOW, Pace};
 pub(crate) use paths::PathReport;
 pub(crate) use presence::{
     DialBackRun, Mapping, Observation, Place, Presence, Probation, Proof, RelayAllocation, Request,
@@ -182,6 +184,10 @@ pub(crate) enum Timer {
     Ticket(TicketId),
     /// A ticket stops delaying further introductions.
     Started(TicketId),
+    /// A ticket is about to expire.
+    Expiring(TicketId),
+    /// A node with many tickets is pinged to measure its lag.
+    Pace(ConnId),
     Review(ConnId, Review),
     /// A ticket should have led to a direct path by now.
     Retry(TicketId),

@@ -209,6 +209,7 @@ impl Broker {
         self.end_turn(ticket);
         let record = self.tickets.remove(&ticket)?;
         self.timers.set(Timer::Retry(ticket), None);
+        self.timers.set(Timer::Expiring(ticket), None);
 
         if let Some(requester) = self.presence_mut(record.asker) {
             requester.requested.remove(&ticket);

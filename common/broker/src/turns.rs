@@ -1,22 +1,30 @@
 //! Paces the introductions of a node that has many peers.
 //!
 //! A ticket is *starting* until it succeeds or [`START_TIME`] has elapsed. A node with too many
-//! starting tickets is *busy*, and connect requests from or to it wait in its queue. The pace
-//! therefore follows the speed at which the node finds direct paths. The queue also advances if all
-//! attempts fail or are relayed, so it needs no timeout.
+//! starting tickets is *busy*, and connect requests from or to it wait in its queue. How many are
+//! too many depends on the node's [`Pace`]. The queue needs no timeout: it also advances if all
+//! attempts fail or are relayed, and a node that stops responding is disconnected.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::TicketId;
-use meetpoint_proto::wire::TAKES_MANY_TICKETS;
+use meetpoint_proto::wire::{ServerMessage, TAKES_MANY_TICKETS};
 
 use crate::Broker;
 use crate::api::{ConnId, Limit};
-use crate::state::{Place, Timer};
+use crate::keepalive::KeepaliveTiming;
+use crate::state::{INITIAL_WINDOW, Pace, Place, Timer};
+
+/// The number of the pings that measure a node's lag. Keepalive pings start at one.
+pub(crate) const PACE_SEQ: u64 = 0;
 
 /// The time in which a node does most of the work of a connection attempt.
 const START_TIME: Duration = Duration::from_secs(1);
+/// A node is measured once it has this many active tickets.
+const MEASURED_TICKETS: usize = 8;
+/// The time from an introduction to the ping, so that the ping follows the peer's first checks.
+const MEASUREMENT_DELAY: Duration = Duration::from_millis(200);
 /// Older nodes ignore introductions while they have this many tickets.
 const OLDER_MAX_TICKETS: usize = 256;
 
@@ -30,15 +38,55 @@ pub(crate) struct Turns {
     last_position: u64,
 }
 
+impl Turns {
+    /// Returns the first request in the queue of `busy`.
+    fn first(&self, busy: ConnId) -> Option<(Place, ConnId, u32)> {
+        let start = (Place { busy, position: 0 }, ConnId(0), 0);
+        self.queued.range(start..).next().filter(|(place, ..)| place.busy == busy).copied()
+    }
+}
+
 impl Broker {
     /// Counts a new ticket as starting.
     pub(crate) fn begin_turn(&mut self, now: Instant, ticket: TicketId, conns: [ConnId; 2]) {
         self.timers.set(Timer::Started(ticket), Some(now + START_TIME));
         for conn in conns {
-            if let Some(presence) = self.presence_mut(conn) {
-                presence.starting += 1;
+            let Some(presence) = self.presence_mut(conn) else { continue };
+            presence.starting += 1;
+
+            let is_guest = presence.ping.timing == KeepaliveTiming::default();
+            if !is_guest && presence.requested.len() + presence.targeted.len() >= MEASURED_TICKETS {
+                presence.pace.get_or_insert_with(|| Box::new(Pace::new(now)));
+            }
+            if presence.pace.is_some() && self.timers.get(&Timer::Pace(conn)).is_none() {
+                self.timers.set(Timer::Pace(conn), Some(now + MEASUREMENT_DELAY));
             }
         }
+    }
+
+    pub(crate) fn measure_lag(&mut self, now: Instant, conn: ConnId) {
+        let Some(presence) = self.presence_mut(conn) else { return };
+        let rtt = presence.ping.rtt.unwrap_or_default();
+
+        if presence.pace.as_mut().is_some_and(|pace| pace.on_ping(now, rtt)) {
+            self.send(conn, ServerMessage::Ping { seq: PACE_SEQ });
+        }
+    }
+
+    pub(crate) fn handle_pace_pong(&mut self, now: Instant, conn: ConnId) {
+        let has_queue = self.turns.first(conn).is_some();
+        let max_window = self.limits.starting_tickets;
+
+        if let Some(pace) = self.presence_mut(conn).and_then(|presence| presence.pace.as_mut()) {
+            pace.on_pong(now, has_queue, max_window);
+            self.turns.freed.push(conn);
+        }
+    }
+
+    /// Returns whether a node has lagged at any time in the last `period`.
+    pub(crate) fn has_lagged(&self, now: Instant, conn: ConnId, period: Duration) -> bool {
+        let pace = self.presence(conn).and_then(|presence| presence.pace.as_ref());
+        pace.is_some_and(|pace| pace.has_lagged(now, period))
     }
 
     /// Stops counting an active ticket as starting.
@@ -56,11 +104,11 @@ impl Broker {
     }
 
     /// Queues a request if one of its nodes is busy. Returns `false` if it can proceed.
-    pub(crate) fn wait_for_turn(&mut self, conn: ConnId, request: u32, target: ConnId) -> bool {
+    pub(crate) fn wait_for_turn(&mut self, now: Instant, conn: ConnId, request: u32, target: ConnId) -> bool {
         // A request only waits for its requester once, so that it cannot alternate between queues.
         let is_new = self.request(conn, request).is_some_and(|pending| !pending.has_waited);
-        let busy = if is_new && self.is_busy(conn) { conn } else { target };
-        if !self.is_busy(busy) {
+        let busy = if is_new && self.is_busy(now, conn) { conn } else { target };
+        if !self.is_busy(now, busy) {
             return false;
         }
 
@@ -81,10 +129,8 @@ impl Broker {
     /// Advances the queues of the nodes that are no longer busy or have disconnected.
     pub(crate) fn serve_turns(&mut self, now: Instant) {
         while let Some(busy) = self.turns.freed.pop() {
-            let first = (Place { busy, position: 0 }, ConnId(0), 0);
-            while let Some(&(place, conn, request)) = self.turns.queued.range(first..).next()
-                && place.busy == busy
-                && !self.is_busy(busy)
+            while let Some((place, conn, request)) = self.turns.first(busy)
+                && !self.is_busy(now, busy)
             {
                 self.turns.queued.remove(&(place, conn, request));
                 if let Some(pending) = self.presence_mut(conn).and_then(|own| own.requests.get_mut(&request))
@@ -100,11 +146,12 @@ impl Broker {
         self.request(conn, request).is_some_and(|pending| pending.place.is_some())
     }
 
-    fn is_busy(&self, conn: ConnId) -> bool {
+    fn is_busy(&self, now: Instant, conn: ConnId) -> bool {
         let Some(presence) = self.presence(conn) else { return false };
         let running = presence.requested.len() + presence.targeted.len();
+        let window = presence.pace.as_ref().map_or(INITIAL_WINDOW, |pace| pace.window(now));
 
-        presence.starting >= self.limits.starting_tickets
+        presence.starting >= window.min(self.limits.starting_tickets)
             || (presence.revision < TAKES_MANY_TICKETS && running >= OLDER_MAX_TICKETS)
     }
 }

@@ -16,6 +16,7 @@ use meetpoint_proto::{
 use super::access::MemberAccess;
 use super::allowance::Allowance;
 use super::backlog::Backlog;
+use super::pace::Pace;
 use super::paths::PathReports;
 use super::relays::MemberRelays;
 use super::reports::Report;
@@ -114,6 +115,8 @@ pub(crate) struct Presence {
     pub(crate) targeted: BTreeSet<TicketId>,
     /// The number of tickets in `requested` and `targeted` that are starting.
     pub(crate) starting: usize,
+    /// Only a node that has had many tickets is measured.
+    pub(crate) pace: Option<Box<Pace>>,
     pub(crate) access: MemberAccess,
     pub(crate) backlog: Option<Box<Backlog>>,
     pub(crate) paths: PathReports,
@@ -265,6 +268,7 @@ impl Presence {
             requested: BTreeSet::new(),
             targeted: BTreeSet::new(),
             starting: 0,
+            pace: None,
             access: MemberAccess::default(),
             backlog: None,
             paths: PathReports::default(),

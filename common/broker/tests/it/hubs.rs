@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use meetpoint_broker::{ConnId, Event, Limit, Limits, Output};
-use meetpoint_proto::EffectiveNetwork;
 use meetpoint_proto::access::Attributes;
 use meetpoint_proto::wire::{ClientMessage, Hello, ServerMessage, TAKES_MANY_TICKETS, TicketOutcome};
+use meetpoint_proto::{Code, EffectiveNetwork};
 
 use crate::rig::users::{cluster, id, owner, rule, rules};
 use crate::rig::{Rig, addr, config, connect, hello, key, token};
@@ -46,6 +46,16 @@ fn succeed(rig: &mut Rig, hub: ConnId) -> usize {
     count
 }
 
+/// Responds to the latest ping after each of `count` intervals. Returns the new introductions.
+fn respond(rig: &mut Rig, hub: ConnId, interval: Duration, count: usize) -> usize {
+    let before = rig.introductions(hub).len();
+    for _ in 0..count {
+        rig.pass(interval);
+        rig.pong(hub);
+    }
+    rig.introductions(hub).len() - before
+}
+
 fn has_reached(rig: &Rig, expected: Limit) -> bool {
     rig.log.iter().any(
         |output| matches!(output, Output::Event(Event::LimitReached { limit, .. }) if *limit == expected),
@@ -69,7 +79,7 @@ fn all_peers_of_a_hub_are_introduced_in_turn_and_notified_of_its_exit() {
             }
             rig.pass(SECOND / 10);
 
-            assert_eq!(rig.introductions(hub).len(), Limits::default().starting_tickets);
+            assert_eq!(rig.introductions(hub).len(), 32);
             assert!(has_reached(&rig, Limit::IntroductionPace));
             assert_eq!(succeed(&mut rig, hub), peers.len());
             assert_eq!(rig.broker.paths(rig.now, &cluster(), None, usize::MAX).len(), peers.len());
@@ -104,6 +114,24 @@ fn queue_advances_without_reports_and_survives_a_restart_of_the_hub() {
 }
 
 #[test]
+fn pace_follows_the_lag_of_the_hub() {
+    let mut rig = rig_with(Limits::default(), false);
+    let hub = join(&mut rig, 0);
+    let peers: Vec<ConnId> = (1..=PEERS).map(|n| join(&mut rig, n)).collect();
+    peers.iter().for_each(|peer| dial(&mut rig, *peer, 0));
+
+    rig.pass(SECOND * 9);
+    assert_eq!(rig.introductions(hub).len(), 32);
+    assert_eq!(rig.connect_failure(peers[0]), Some(Code::TooManyIntroductions));
+
+    assert_eq!([(); 4].map(|()| respond(&mut rig, hub, SECOND * 2, 1)), [16, 8, 4, 4]);
+
+    respond(&mut rig, hub, SECOND / 10, 200);
+    assert_eq!(rig.introductions(hub).len(), peers.len());
+    assert_eq!(rig.connect_failure(peers[peers.len() - 1]), None);
+}
+
+#[test]
 fn older_hub_gets_no_more_tickets_than_it_accepts() {
     let mut rig = rig_with(Limits::default(), false);
     let older = Hello { revision: TAKES_MANY_TICKETS - 1, ..hello(0, "10.0.0.1") };
@@ -115,9 +143,9 @@ fn older_hub_gets_no_more_tickets_than_it_accepts() {
         dial(&mut rig, peer, 0);
     }
 
-    rig.pass(SECOND * 9);
+    respond(&mut rig, hub, SECOND / 10, 90);
     assert_eq!(rig.introductions(hub).len(), 256);
-    rig.pass(SECOND);
+    respond(&mut rig, hub, SECOND / 10, 30);
     assert_eq!(rig.introductions(hub).len(), usize::from(PEERS));
 }
 
@@ -138,10 +166,11 @@ fn shared_budgets_are_reported_and_returned() {
 
     let hub = join(&mut rig, 0);
     for n in 1..=PEERS {
+        rig.log.clear();
         join(&mut rig, n);
         dial(&mut rig, hub, n);
+        assert_eq!(succeed(&mut rig, hub), 1);
     }
-    assert_eq!(succeed(&mut rig, hub), usize::from(PEERS));
     assert!(has_reached(&rig, Limit::PathReports));
 }
 

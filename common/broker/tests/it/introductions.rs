@@ -286,6 +286,11 @@ fn tickets_and_requests_are_capped() {
     for request in 0..100 {
         rig.say(a, ClientMessage::Connect { request, peer: "node-2".into(), wait: false, traceparent: None });
     }
+    for _ in 0..20 {
+        rig.pass(Duration::from_millis(100));
+        rig.pong(a);
+        rig.pong(b);
+    }
     assert_eq!(rig.introductions(b).len(), Limits::default().tickets_per_pair);
     assert_eq!(rig.connect_failure(a), Some(Code::TooManyIntroductions));
     rig.pass(Limits::default().ticket_lifetime);

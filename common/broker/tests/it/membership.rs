@@ -26,6 +26,26 @@ fn members_per_source_are_limited() {
 }
 
 #[test]
+fn concurrent_joins_cannot_exceed_the_limit_per_source() {
+    let limits = Limits { members_per_source: 1, ..Limits::default() };
+    let mut rig = Rig::with(limits, config(EffectiveNetwork::Public));
+    rig.admits = false;
+
+    let conns = [1, 2].map(|n| rig.handshake("20.0.0.11:5000", &hello(n, "10.0.1.2"), &key(n), &token()));
+    for conn in conns {
+        rig.feed(Input::Admitted {
+            conn,
+            given_name: None,
+            not_after_unix_s: 1_900_000_000,
+            credential: None,
+            resume_token: None,
+        });
+    }
+
+    assert_eq!(conns.map(|conn| rig.refusal(conn)), [None, Some(Code::SourceFull)]);
+}
+
+#[test]
 fn removed_cluster_loses_all_members() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     let member = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
