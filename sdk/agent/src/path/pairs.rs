@@ -41,6 +41,8 @@ const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The same for a peer that responds slowly. Treating an overloaded peer as unreachable would cause
 /// more checks and introductions, and keep it overloaded. Consent still expires within 30 seconds.
 const MAX_RETRY_INTERVAL: Duration = Duration::from_millis(2_400);
+/// A longer round trip usually means that a link or a node is overloaded.
+const SLOW_RTT: Duration = Duration::from_millis(300);
 /// The number of consecutive unanswered checks after which a pair is dropped. Reaching this limit
 /// usually takes five seconds. With 25% loss in each direction, a false positive occurs once every
 /// few hours.
@@ -224,6 +226,12 @@ impl Pairs {
     /// Returns the path that was last reported.
     pub(super) fn reported(&self) -> Option<Path> {
         self.reported
+    }
+
+    /// Returns how long responses have recently taken if the path is slow, and zero otherwise.
+    /// Repeating a check any sooner would add to the queue that delays it.
+    pub(super) fn response_lag(&self) -> Duration {
+        if self.selected.is_some() && self.peak_rtt > SLOW_RTT { self.peak_rtt } else { Duration::ZERO }
     }
 
     /// Returns the smoothed RTT of the selected pair.

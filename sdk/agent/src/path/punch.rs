@@ -70,6 +70,7 @@ const STARVATION_NOTICE: Duration = Duration::from_millis(1_500);
 struct Target {
     checks_sent: u32,
     is_verified: bool,
+    was_triggered: bool,
     /// Whether the remote address is one of the peer's relayed addresses.
     is_relay: bool,
     /// Whether the known NAT behaviors predict that checks will not get through.
@@ -99,6 +100,8 @@ pub(super) struct Punch {
     /// replaced this one, or if the peer requested it to repair a direct path and will report the
     /// outcome itself.
     pub(super) skip_report: bool,
+    /// The minimum interval between checks to one target, apart from the first triggered check.
+    pub(super) min_interval: Duration,
     expires_at: Instant,
     /// The time at which the first direct pair was verified.
     direct_at: Option<Instant>,
@@ -144,6 +147,7 @@ impl Punch {
             is_path_idle: false,
             skip_report: false,
             is_peer_first: false,
+            min_interval: Duration::ZERO,
             // A ticket must not expire before it starts.
             expires_at: expires_at.max(start),
             direct_at: None,
@@ -386,7 +390,7 @@ impl Punch {
             (_, false) => MAX_CHECKS_PER_TARGET,
         };
         if target.checks_sent < limit && self.has_checks_left() {
-            self.due.set(pair, Some(now + Duration::from_millis(interval_ms)));
+            self.due.set(pair, Some(now + Duration::from_millis(interval_ms).max(self.min_interval)));
         }
     }
 
@@ -410,7 +414,8 @@ impl Punch {
         }
 
         let target = self.targets.get_or_insert(pair, Target::default());
-        if self.is_path_idle && target.checks_sent > 0 {
+        let was_triggered = std::mem::replace(&mut target.was_triggered, true);
+        if (self.is_path_idle && target.checks_sent > 0) || (was_triggered && !self.min_interval.is_zero()) {
             // The previous check may have gotten through. If not, the regular schedule retries it.
             return;
         }
@@ -479,6 +484,19 @@ mod tests {
 
         let times: Vec<u128> = run(&mut punch, start, 1_700).into_iter().map(|(ms, _)| ms).collect();
         assert_eq!(times, [0, 20, 50, 100, 200, 400, 800, 1600]);
+    }
+
+    #[test]
+    fn a_slow_peer_gets_one_check_per_round_trip() {
+        let start = start_of_time();
+        let mut punch = punch(start);
+        punch.min_interval = 1_000 * MS;
+
+        punch.trigger(start, pair(1));
+        assert_eq!(run(&mut punch, start, 100), [(0, pair(1))]);
+
+        punch.trigger(start + 100 * MS, pair(1));
+        assert_eq!(run(&mut punch, start, 2_500), [(1_000, pair(1)), (2_000, pair(1))]);
     }
 
     #[test]

@@ -143,7 +143,8 @@ impl PathAgent {
     /// Sends the openers, port guesses and checks that are due for a ticket, or removes the ticket
     /// if it has finished.
     pub(super) fn run_ticket(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
-        let Some(punch) = self.tickets.get(&ticket) else { return };
+        let Some(punch) = self.tickets.get_mut(&ticket) else { return };
+        punch.min_interval = self.pairs.response_lag();
         if punch.is_finished(now) {
             return self.end_ticket(now, cx, ticket);
         }

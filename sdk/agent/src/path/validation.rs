@@ -177,9 +177,11 @@ impl PathAgent {
         if silent.is_empty() {
             return;
         }
-        let most_checks = if is_busy { BUSY_CHECKS } else { IDLE_CHECKS };
-        let mut grace =
-            ANSWER_TIMEOUT + CHECK_INTERVAL * (BUSY_CHECKS - most_checks) + self.pairs.standby_trip();
+        let lag = self.pairs.response_lag();
+        let most_checks = if is_busy && lag.is_zero() { BUSY_CHECKS } else { IDLE_CHECKS };
+        let mut grace = ANSWER_TIMEOUT
+            + CHECK_INTERVAL * (BUSY_CHECKS - most_checks)
+            + self.pairs.standby_trip().max(lag);
         if cause == Cause::Reused {
             // A slow path is no reason for an introduction.
             grace += self.pairs.smoothed_rtt().unwrap_or_default();
