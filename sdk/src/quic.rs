@@ -324,7 +324,12 @@ impl Quic {
                 };
                 tokio::select! {
                     biased;
-                    outcome = timeout(HANDSHAKE_TIMEOUT, connecting) => return Ok(outcome.map_err(|_elapsed| ConnectError::TimedOut)??),
+                    outcome = timeout(HANDSHAKE_TIMEOUT, connecting) => match outcome {
+                        Ok(connection) => return Ok(connection?),
+                        Err(_) if self.paths.route_to(peer).is_none() => return Err(ConnectError::TimedOut),
+                        // The peer still responds to checks, so it or its link may only be busy.
+                        Err(_) => {}
+                    },
                     () = replaced => {}
                 }
             }

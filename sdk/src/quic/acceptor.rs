@@ -10,16 +10,17 @@ use quinn::{Connection, ConnectionError, Endpoint, Incoming, ServerConfig};
 use thiserror::Error;
 use tokio::task::{JoinError, JoinSet};
 
+use super::PathProfile;
 use super::allowlist::PeerAllowlist;
 use super::error::CLOSE_WRONG_PATH;
 use super::protocols::Protocols;
 use super::raw_key;
-use super::{HANDSHAKE_TIMEOUT, PathProfile};
 use crate::socket::batch::with_spawned_task;
 use crate::socket::paths::PathTable;
 
-/// Longer than the peer's limit: it counts as connected one flight earlier, and after losses QUIC repeats that flight only seconds later.
-const ACCEPT_TIMEOUT: Duration = HANDSHAKE_TIMEOUT.saturating_mul(3);
+/// Much longer than the peer's limit, because the peer counts as connected one flight earlier. On a
+/// congested link, QUIC retransmits that flight only a few times per minute.
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A node runs one handshake at a time for this many of its `max_peers`.
 const PEERS_PER_HANDSHAKE: usize = 16;

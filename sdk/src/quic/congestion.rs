@@ -6,6 +6,8 @@
 //! * It uses a less aggressive [`slow_start`].
 //! * It starts over when the connection moves to a different path (RFC 9000, section 9.4).
 //! * It lets a connection resume immediately after an outage.
+//! * It uses a smaller window on a [crowded](crowding) link.
+//! * It leaves room to retransmit the last packet of the [`handshake`].
 //!
 //! When a path fails during a transfer, the congestion window is full of packets that will never be
 //! acknowledged. QUIC then sends nothing until its probe timeout fires, and that timeout keeps
@@ -13,7 +15,9 @@
 //! until one of them is acknowledged. [`stale_rtt`] compensates for acknowledgments that were
 //! delayed by the outage.
 
+mod crowding;
 mod delivery;
+mod handshake;
 #[cfg(test)]
 mod link_tests;
 mod loss;
@@ -34,7 +38,9 @@ use tokio::sync::{Notify, watch};
 use web_time::Instant;
 
 use crate::socket::jumbo::BASE_PACKET_LEN;
+use crowding::Crowding;
 pub(crate) use delivery::Delivery;
+use handshake::HandshakeWindow;
 use loss::LossMeter;
 use loss_cause::LossClassifier;
 use slow_start::{Exit, MAX_RESUMPTIONS, SlowStart};
@@ -62,6 +68,8 @@ impl ControllerFactory for Factory {
             path_start: now,
             min_window: 0,
             in_flight: 0,
+            handshake: HandshakeWindow::default(),
+            crowding: Crowding::default(),
             loss: LossMeter::default(),
             classifier: LossClassifier::default(),
             slow_start: Some(SlowStart::default()),
@@ -164,6 +172,8 @@ struct PathController {
     min_window: u64,
     /// An upper bound for the bytes in flight, which exceed the window if a loss has reduced it.
     in_flight: u64,
+    handshake: HandshakeWindow,
+    crowding: Crowding,
     loss: LossMeter,
     classifier: LossClassifier,
     /// `None` after the first congestion event.
@@ -177,12 +187,20 @@ struct PathController {
 }
 
 impl PathController {
+    fn cubic_window(&self) -> u64 {
+        let window = self.cubic.window();
+
+        // quinn only sends a packet if that leaves room in the window.
+        if self.crowding.is_limiting(window) { 2 * u64::from(self.mtu) } else { window }
+    }
+
     fn reset(&mut self, now: Instant) {
         self.in_flight = self.in_flight.max(self.cubic.window());
 
         self.cubic = new_cubic(now, self.mtu);
         self.path_start = now;
         self.min_window = 0;
+        self.crowding = Crowding::default();
         self.classifier = LossClassifier::default();
         self.slow_start = Some(SlowStart::default());
         self.slow_start_exit = None;
@@ -210,6 +228,7 @@ impl Controller for PathController {
             self.reset(now);
         }
 
+        self.handshake.on_sent(bytes);
         self.signals.delivery.on_sent();
         self.signals.sent.notify_one();
         self.signals.activity.notify_one();
@@ -222,6 +241,7 @@ impl Controller for PathController {
             self.slow_start = self.slow_start.map(|_| SlowStart::default());
         }
         self.stale_rtt.on_ack(now - sent, rtt.get());
+        self.handshake.on_ack(bytes);
         self.loss.acknowledged += bytes;
         self.signals.delivery.on_ack(bytes);
         if !self.signals.acknowledged.is_closed() {
@@ -231,12 +251,14 @@ impl Controller for PathController {
             return;
         }
 
+        self.crowding.on_ack(bytes);
         self.classifier.on_ack(now, sent, bytes);
         self.review_slow_start_exit(now, sent);
 
         let is_paused =
             self.slow_start.as_mut().is_some_and(|slow_start| slow_start.is_paused(now, now - sent));
-        self.cubic.on_ack(now, sent, bytes, app_limited || is_paused, rtt);
+        let is_crowded = self.crowding.is_limiting(self.cubic.window());
+        self.cubic.on_ack(now, sent, bytes, app_limited || is_paused || is_crowded, rtt);
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest: Option<u64>) {
@@ -245,6 +267,7 @@ impl Controller for PathController {
         }
 
         self.in_flight = in_flight;
+        self.handshake.on_end_acks(in_flight);
         self.stale_rtt.on_end_acks();
         self.signals.is_rtt_inflated.store(self.stale_rtt.is_inflated(), Relaxed);
         if self.loss.review(now) {
@@ -257,6 +280,7 @@ impl Controller for PathController {
         // A timer can declare a loss after the last acknowledgement, when the window is full again.
         self.in_flight = self.in_flight.max(self.cubic.window());
 
+        self.handshake.on_loss(lost_bytes);
         self.loss.lost += lost_bytes;
         self.signals.delivery.on_loss();
         if sent < self.path_start {
@@ -274,6 +298,7 @@ impl Controller for PathController {
             return;
         }
 
+        self.crowding.on_loss(lost_bytes);
         let was_in_slow_start = self.slow_start.take().is_some();
         if lost_bytes == 0 || is_persistent {
             self.slow_start_exit = None;
@@ -291,7 +316,10 @@ impl Controller for PathController {
     }
 
     fn window(&self) -> u64 {
-        let window = self.stale_rtt.scale(self.cubic.window().max(self.min_window));
+        let window = self
+            .stale_rtt
+            .scale(self.cubic_window().max(self.min_window))
+            .max(self.handshake.window(self.mtu));
         let closing = if self.signals.is_closing.load(Relaxed) { REOPENED_BYTES } else { 0 };
 
         match self.signals.extra_window.load(Relaxed) + closing {
@@ -329,6 +357,7 @@ mod tests {
         let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
         controller.on_end_acks(now, IN_FLIGHT, false, Some(1));
         controller.on_congestion_event(now, now, false, 1);
+        controller.on_sent(now, 1, 2);
         assert!(controller.window() < IN_FLIGHT);
         controller.clone_box().into_any().downcast::<PathController>().unwrap().signals.reopen();
         assert_eq!(controller.window(), IN_FLIGHT + REOPENED_BYTES);

@@ -3,7 +3,6 @@
 use quinn::{ConnectionError, TransportErrorCode, VarInt};
 use thiserror::Error;
 
-use super::HANDSHAKE_TIMEOUT;
 use super::phrases::{BUSY, NOT_ACCEPTED, NOT_PERMITTED};
 
 /// Close code: this node leaves.
@@ -54,10 +53,7 @@ pub enum ConnectError {
     )]
     Refused,
     /// A path to the peer exists, but the handshake did not complete in time.
-    #[error(
-        "the handshake with the peer timed out after {} s; the peer or its link may be overloaded",
-        HANDSHAKE_TIMEOUT.as_secs()
-    )]
+    #[error("the handshake with the peer timed out; the peer or its link may be overloaded")]
     TimedOut,
     /// The local node is shutting down.
     #[error("this node is shutting down")]

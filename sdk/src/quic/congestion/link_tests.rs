@@ -151,3 +151,20 @@ fn the_window_of_a_fast_path_is_not_used_on_a_slow_one() {
     assert!(*longest < Duration::from_millis(600), "{longest:?}");
     assert!(rate > 1.0, "{rate} Mbit/s");
 }
+
+#[test]
+fn all_uploads_make_progress_on_a_saturated_link() {
+    let mut simulation =
+        Simulation::new(Line { buffer: Duration::from_millis(300), ..Line::clean(1, 10) }, 1);
+    for _ in 0..30 {
+        start_download(&mut simulation, meetpoint());
+        simulation.reverse();
+        simulation.run(Duration::from_millis(300));
+    }
+
+    let rates = simulation.run(Duration::from_secs(40));
+
+    let overflow = simulation.link.overflow_percent();
+    assert!(overflow < 33.0, "{overflow}% lost");
+    assert!(rates.iter().all(|rate| *rate > 0.0), "{rates:?}");
+}

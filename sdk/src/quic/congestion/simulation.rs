@@ -19,7 +19,7 @@ const TICK: Duration = Duration::from_millis(1);
 const ADDR: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
 static DATA: [u8; 1 << 16] = [0; 1 << 16];
 
-/// One end of a download. The server sends, and the client receives.
+/// One end of a download. Usually, the server sends and the client receives.
 struct Side {
     endpoint: Endpoint,
     connection: Option<(ConnectionHandle, Connection)>,
@@ -47,7 +47,7 @@ impl Side {
     }
 
     /// Runs the timers and the application, and returns the packets to send.
-    fn poll(&mut self, now: Instant) -> Vec<BytesMut> {
+    fn poll(&mut self, now: Instant, is_sender: bool) -> Vec<BytesMut> {
         let Some((handle, connection)) = &mut self.connection else { return Vec::new() };
         connection.handle_timeout(now);
         while connection.poll().is_some() {}
@@ -57,7 +57,7 @@ impl Side {
             }
         }
 
-        match (connection.side().is_server(), self.stream) {
+        match (is_sender, self.stream) {
             (true, None) => self.stream = connection.streams().open(Dir::Uni),
             (false, None) => self.stream = connection.streams().accept(Dir::Uni),
             (true, Some(id)) => {
@@ -89,7 +89,7 @@ pub(super) struct Simulation {
     next_tick: Instant,
     seed: usize,
     pub(super) link: Bottleneck,
-    /// The client and the server of each download, in turn.
+    /// The receiver and the sender of each download, in turn.
     sides: Vec<Side>,
     /// Packets in transit and their receivers, by arrival time and in the order of sending.
     in_transit: BTreeMap<(Instant, u64), (usize, BytesMut)>,
@@ -117,6 +117,11 @@ impl Simulation {
         let mut side = Side::new(None);
         side.connection = side.endpoint.connect(self.now, client, ADDR, "localhost").ok();
         self.sides.extend([side, Side::new(Some(server))]);
+    }
+
+    /// Makes the client the sender of the newest download.
+    pub(super) fn reverse(&mut self) {
+        self.sides.last_chunk_mut::<2>().unwrap().reverse();
     }
 
     /// Moves all downloads to another link, and loses the packets that are in transit.
@@ -161,10 +166,10 @@ impl Simulation {
     }
 
     fn poll(&mut self, side: usize) {
-        let is_server = side % 2 == 1;
+        let is_sender = side % 2 == 1;
 
-        for packet in self.sides[side].poll(self.now) {
-            let delay = if is_server {
+        for packet in self.sides[side].poll(self.now, is_sender) {
+            let delay = if is_sender {
                 let Some(delay) = self.link.transit(self.now, packet.len() + HEADERS_LEN) else { continue };
                 self.delays.push(delay);
                 delay
