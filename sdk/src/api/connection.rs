@@ -397,6 +397,7 @@ impl Connection {
         let (send, recv) = blocked_opens.watch(quic.open_bi()).await?;
 
         streams.track(quic, &send);
+        flow.on_open(send.id());
         flow.on_accept(quic, recv.id());
         Ok((send, recv))
     }
@@ -426,8 +427,12 @@ impl Connection {
     /// # }
     /// ```
     pub async fn open_uni(&self) -> Result<SendStream, ConnectionError> {
-        let State { quic, streams, blocked_opens, .. } = self.state();
-        blocked_opens.watch(quic.open_uni()).await.inspect(|send| streams.track(quic, send))
+        let State { quic, streams, flow, blocked_opens, .. } = self.state();
+        let send = blocked_opens.watch(quic.open_uni()).await?;
+
+        streams.track(quic, &send);
+        flow.on_open(send.id());
+        Ok(send)
     }
 
     /// Waits for the next bidirectional stream opened by the peer.

@@ -69,6 +69,8 @@ const BLOCKED_WRITE_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) struct Flow {
     receiver: Mutex<Receiver>,
     max_streams: u32,
+    /// The newest bidirectional and unidirectional stream that this side has opened.
+    opened: Mutex<[Option<StreamId>; 2]>,
     rescheduled: Notify,
     datagram_arrived: Notify,
     resume_arrived: Notify,
@@ -79,6 +81,7 @@ impl Flow {
         Self {
             receiver: Mutex::new(Receiver::new(Instant::now(), stream_window.into())),
             max_streams,
+            opened: Mutex::default(),
             rescheduled: Notify::new(),
             datagram_arrived: Notify::new(),
             resume_arrived: Notify::new(),
@@ -103,6 +106,12 @@ impl Flow {
     pub(crate) fn on_accept(&self, connection: &Connection, id: StreamId) {
         self.multiplex(connection);
         self.receiver.lock().streams.on_accept(id.into());
+    }
+
+    /// Notes that the application has opened a stream.
+    pub(crate) fn on_open(&self, id: StreamId) {
+        let newest = &mut self.opened.lock()[id.dir() as usize];
+        *newest = Some(id).max(*newest);
     }
 
     /// Accounts for an incoming packet. Returns `false` if it must be discarded.
@@ -161,10 +170,10 @@ impl Flow {
             if delay.is_zero() || timeout(delay, self.rescheduled.notified()).await.is_err() {
                 let rtt = connection.rtt();
                 self.receiver.lock().request_review(rtt);
-                let is_resuming = self.receiver.lock().is_resuming();
+                let needs_probe = self.receiver.lock().needs_probe();
 
                 self.apply_window(connection);
-                if is_resuming {
+                if needs_probe {
                     // An error means that the connection has closed.
                     let _ = connection.send_datagram(RESUME.as_slice().into());
                 }
@@ -174,6 +183,8 @@ impl Flow {
 
     /// Sends a probe when the peer stops discarding packets. Its acknowledgement reveals the losses
     /// long before QUIC's own timer, which has kept doubling.
+    ///
+    /// It also lists the newest streams, which the peer cannot see if they have had no credit.
     async fn resume_sending(&self, connection: &Connection) -> Infallible {
         loop {
             self.resume_arrived.notified().await;
@@ -181,6 +192,12 @@ impl Flow {
 
             Signals::of(connection).reopen();
             nudge(connection);
+
+            let opened = *self.opened.lock();
+            for id in opened.into_iter().flatten() {
+                // An error means that the connection has closed.
+                let _ = connection.send_datagram(frames::opened(id).into());
+            }
         }
     }
 

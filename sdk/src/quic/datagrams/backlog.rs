@@ -57,6 +57,10 @@ impl Backlog {
         }
 
         while let Some(Ok(datagram)) = self.quic.read_datagram().now_or_never() {
+            if super::mark::is_internal(&datagram) {
+                continue;
+            }
+
             state.bytes += cost(&datagram);
             state.datagrams.push_back(Bytes::copy_from_slice(&datagram));
 

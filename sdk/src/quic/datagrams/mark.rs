@@ -9,8 +9,11 @@ pub(crate) const MARK: u8 = 0xF7;
 pub(crate) const APPLICATION: u8 = 0;
 /// An empty part of a flow's packet, which completes none. The receiver only acknowledges it.
 pub(crate) const NUDGE: [u8; 2] = [MARK, 0xFF];
-/// Another empty part. It requests a [`NUDGE`], because packets are no longer being discarded.
+/// Another empty part. A receiver that is short of memory uses it to request a [`NUDGE`] and
+/// the [`OPENED`] streams.
 pub(crate) const RESUME: [u8; 2] = [MARK, 0xFE];
+/// An invalid part, followed by the ID of the sender's newest stream of one kind.
+pub(crate) const OPENED: [u8; 3] = [MARK, 0xFF, 0x0F];
 /// Mark and number.
 pub(crate) const MARK_LEN: usize = 2;
 
@@ -23,6 +26,11 @@ pub(crate) fn read(mut datagram: Bytes) -> (u8, Bytes) {
         }
         _ => (APPLICATION, datagram),
     }
+}
+
+/// Returns whether a datagram has no reader, because it only serves the transport.
+pub(crate) fn is_internal(datagram: &[u8]) -> bool {
+    datagram == NUDGE || datagram == RESUME || datagram.starts_with(&OPENED)
 }
 
 /// An application's message as it is sent.

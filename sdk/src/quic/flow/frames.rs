@@ -1,10 +1,10 @@
 //! Reads and lowers the flow control values in QUIC frames and transport parameters.
 
-use quinn::{Side, VarInt};
+use quinn::{Side, StreamId, VarInt};
 use quinn_proto::coding::Codec as _;
 use quinn_proto::transport_parameters::TransportParameters;
 
-use crate::quic::datagrams::mark::RESUME;
+use crate::quic::datagrams::mark::{OPENED, RESUME};
 
 /// The transport parameters for the initial windows of streams (RFC 9000, section 18.2).
 const STREAM_WINDOW_PARAMETERS: [u64; 3] = [0x05, 0x06, 0x07];
@@ -17,7 +17,7 @@ const IS_FINAL: u64 = 0x01;
 /// What a frame means for flow control.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Frame {
-    /// `STREAM` or `RESET_STREAM`: the stream has at least `end` bytes.
+    /// `STREAM`, `RESET_STREAM` or an [`OPENED`] datagram: the stream has at least `end` bytes.
     Data {
         id: u64,
         end: u64,
@@ -34,6 +34,23 @@ pub(super) enum Frame {
     /// A datagram that contains [`RESUME`].
     Resume,
     Other,
+}
+
+impl Frame {
+    fn of_datagram(data: &[u8]) -> Self {
+        match data.strip_prefix(&OPENED).and_then(|id| Frames::new(id).number()) {
+            Some(id) => Self::Data { id, end: 0, is_final: false },
+            None if data == RESUME => Self::Resume,
+            None => Self::Datagram,
+        }
+    }
+}
+
+/// Returns the datagram that announces a stream without consuming credit.
+pub(super) fn opened(id: StreamId) -> Vec<u8> {
+    let mut datagram = OPENED.to_vec();
+    id.encode(&mut datagram);
+    datagram
 }
 
 /// The frames of a packet, up to the first invalid one, for which quinn closes the connection.
@@ -128,9 +145,7 @@ impl Iterator for Frames<'_> {
                 Some(Frame::Credit { stream, limit, len: remaining - self.0.len() })
             }
             0x14 => self.number().map(|_| Frame::DataBlocked),
-            kind @ (0x30 | 0x31) => self
-                .data(kind == 0x31)
-                .map(|data| if data == RESUME { Frame::Resume } else { Frame::Datagram }),
+            kind @ (0x30 | 0x31) => self.data(kind == 0x31).map(Frame::of_datagram),
             kind => self.skip_frame(kind).map(|_| Frame::Other),
         }
     }

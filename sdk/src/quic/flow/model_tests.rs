@@ -310,6 +310,25 @@ fn overcommitted_credit_does_not_exceed_the_budget() {
 }
 
 #[test]
+fn a_stream_without_credit_for_its_first_byte_does_not_hang() {
+    let mut hub = Hub::new(0, ReceiveLimits { per_peer: 8 * MIB, total: 8 * MIB });
+    for _ in 0..20 {
+        let client = hub.connect();
+        client.send_file(20 * MIB);
+        client.receiver.streams.on_accept(0);
+    }
+    hub.wait(120);
+    assert_eq!(hub.closed, 0);
+
+    let blocked = hub.clients.iter_mut().find(|client| client.receiver.needs_probe()).unwrap();
+    let opened = frames::opened(StreamId::new(quinn::Side::Client, quinn::Dir::Bi, 1));
+    assert!(blocked.receiver.on_packet(Frames::new(&[&[0x30], opened.as_slice()].concat())));
+    hub.wait(45);
+
+    assert_eq!(hub.closed, 1);
+}
+
+#[test]
 fn data_beyond_the_credit_is_rejected() {
     let mut receiver = Receiver::new(Instant::now(), STREAM_WINDOW);
     let mut send = |id, end| receiver.on_packet([Frame::Data { id, end, is_final: false }].into_iter());

@@ -36,6 +36,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// most and is closed first, which may free enough memory for the others.
 const LEADER_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const STALL_TIMEOUT: Duration = Duration::from_secs(40);
+/// How long a connection with one known stream is blocked before it looks for others.
+const HIDDEN_STREAM_DELAY: Duration = Duration::from_secs(10);
 /// How long packets may be discarded. The connection would otherwise time out without a reason.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -136,8 +138,12 @@ impl Receiver {
         self.quinn_window
     }
 
-    pub(super) const fn is_resuming(&self) -> bool {
-        self.is_resuming
+    /// Returns whether to request a probe from the peer. It restarts the peer's sending after
+    /// packets were discarded, and reveals streams that have no credit for their first byte.
+    pub(super) fn needs_probe(&self) -> bool {
+        let is_stalled = self.credit() == 0 && self.reviewed_at >= self.changed_at + HIDDEN_STREAM_DELAY;
+
+        self.is_resuming || (is_stalled && self.is_multiplexed && self.streams.is_single(self.unread()))
     }
 
     /// Returns whether the connection must be closed for lack of memory.
