@@ -12,7 +12,6 @@ use meetpoint_proto::Code;
 use meetpoint_proto::wire::{ClientMessage, Offer, Refusal, ServerMessage, encode};
 
 use crate::api::{ConnId, Disconnect, Event, Output};
-use crate::returns::CUT_OFF_TIMEOUT;
 use crate::state::{Conn, Phase, Presence, Request, Timer};
 use crate::{Broker, millis};
 
@@ -283,7 +282,8 @@ impl Broker {
         self.end_standing(now, conn, &mut presence, !silent);
 
         // A node on a congested link replaces a control connection that has stalled.
-        let has_lagged = presence.pace.as_ref().is_some_and(|pace| pace.has_lagged(now, CUT_OFF_TIMEOUT));
+        let has_lagged =
+            presence.pace.as_ref().is_some_and(|pace| pace.has_lagged(now, self.limits.idle_timeout));
         let is_expected = departure == Departure::CutOff || (silent && has_lagged);
         self.expect_return(now, &presence, is_expected);
         if is_expected {

@@ -13,8 +13,7 @@ use meetpoint_proto::wire::{Refusal, SENDS_PINGS, ServerMessage};
 
 use crate::api::{ConnId, HolderOrder, HolderReport, Output};
 use crate::keepalive::{KeepaliveAction, KeepaliveTiming};
-use crate::state::{Presence, Timer};
-use crate::turns::PACE_SEQ;
+use crate::state::{PACE_SEQ, Presence, Timer};
 use crate::{Broker, Limits, millis};
 
 /// The time by which the ping of such a node may be late.

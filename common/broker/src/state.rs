@@ -39,7 +39,7 @@ pub(crate) use class_counts::ClassCounts;
 pub(crate) use cluster::Cluster;
 pub(crate) use directory::{DirectoryEntry, DirectoryVersion};
 pub(crate) use leases::{Expiry, Turn};
-pub(crate) use pace::{INITIAL_WINDOW, Pace};
+pub(crate) use pace::{INITIAL_WINDOW, PACE_SEQ, Pace};
 pub(crate) use paths::PathReport;
 pub(crate) use presence::{
     DialBackRun, Mapping, Observation, Place, Presence, Probation, Proof, RelayAllocation, Request,

@@ -14,10 +14,7 @@ use meetpoint_proto::wire::{ServerMessage, TAKES_MANY_TICKETS};
 use crate::Broker;
 use crate::api::{ConnId, Limit};
 use crate::keepalive::KeepaliveTiming;
-use crate::state::{INITIAL_WINDOW, Pace, Place, Timer};
-
-/// The number of the pings that measure a node's lag. Keepalive pings start at one.
-pub(crate) const PACE_SEQ: u64 = 0;
+use crate::state::{INITIAL_WINDOW, PACE_SEQ, Pace, Place, Timer};
 
 /// The time in which a node does most of the work of a connection attempt.
 const START_TIME: Duration = Duration::from_secs(1);

@@ -5,6 +5,8 @@
 
 use std::time::{Duration, Instant};
 
+/// The number of the pings that measure a node's lag. Keepalive pings start at one.
+pub(crate) const PACE_SEQ: u64 = 0;
 /// The window of a node that has not been measured recently.
 pub(crate) const INITIAL_WINDOW: usize = 32;
 const MIN_WINDOW: usize = 4;

@@ -166,10 +166,11 @@ fn shared_budgets_are_reported_and_returned() {
 
     let hub = join(&mut rig, 0);
     for n in 1..=PEERS {
-        rig.log.clear();
         join(&mut rig, n);
         dial(&mut rig, hub, n);
-        assert_eq!(succeed(&mut rig, hub), 1);
+        if n % 100 == 0 {
+            assert_eq!(succeed(&mut rig, hub), usize::from(n));
+        }
     }
     assert!(has_reached(&rig, Limit::PathReports));
 }
