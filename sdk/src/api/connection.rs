@@ -466,7 +466,7 @@ impl Connection {
     /// ```
     pub async fn accept_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
         let State { quic, streams, flow, .. } = self.state();
-        let (send, recv) = quic.accept_bi().await?;
+        let (send, recv) = flow.watch_accept(quic.accept_bi()).await?;
 
         streams.track(quic, &send);
         flow.on_accept(quic, recv.id());
@@ -500,7 +500,7 @@ impl Connection {
     /// ```
     pub async fn accept_uni(&self) -> Result<RecvStream, ConnectionError> {
         let State { quic, streams, flow, .. } = self.state();
-        let recv = quic.accept_uni().await?;
+        let recv = flow.watch_accept(quic.accept_uni()).await?;
 
         streams.track_receiver(quic);
         flow.on_accept(quic, recv.id());

@@ -33,9 +33,11 @@ mod model_tests;
 mod receiver;
 mod streams;
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use bytes::BytesMut;
 use meetpoint_io::time::{sleep, timeout};
 use parking_lot::Mutex;
 use quinn::{Connection, StreamId, VarInt};
@@ -104,8 +106,22 @@ impl Flow {
 
     /// Notes that the application is about to get the receiving half of a stream.
     pub(crate) fn on_accept(&self, connection: &Connection, id: StreamId) {
+        {
+            let mut receiver = self.receiver.lock();
+            receiver.streams.on_accept(id.into());
+            // The first stream of a dialed connection is not tracked, so it always counts as awaited.
+            receiver.streams.pending_accepts += u64::from(!receiver.is_multiplexed);
+        }
+
         self.multiplex(connection);
-        self.receiver.lock().streams.on_accept(id.into());
+    }
+
+    /// Notes that the application is waiting for a new stream until `accepting` completes.
+    pub(crate) async fn watch_accept<T>(&self, accepting: impl Future<Output = T>) -> T {
+        self.receiver.lock().streams.pending_accepts += 1;
+        let accepted = accepting.await;
+        self.receiver.lock().streams.pending_accepts -= 1;
+        accepted
     }
 
     /// Notes that the application has opened a stream.
@@ -115,14 +131,20 @@ impl Flow {
     }
 
     /// Accounts for an incoming packet. Returns `false` if it must be discarded.
-    pub(super) fn on_received(&self, payload: &[u8]) -> bool {
+    pub(super) fn on_received(&self, payload: &mut BytesMut) -> bool {
+        let has_stop = Cell::new(false);
         let frames = Frames::new(payload).inspect(|frame| match frame {
             Frame::Datagram => self.datagram_arrived.notify_one(),
             Frame::Resume => self.resume_arrived.notify_one(),
+            Frame::Stop(_) => has_stop.set(true),
             _ => {}
         });
+        let is_admitted = self.update(|receiver| receiver.on_packet(frames));
 
-        self.update(|receiver| receiver.on_packet(frames))
+        if has_stop.get() {
+            frames::unblock_stopped_streams(payload);
+        }
+        is_admitted
     }
 
     /// Chooses the credit that an outgoing packet grants.

@@ -40,6 +40,10 @@ impl Quic {
     /// Runs the flow control of a connection for as long as the result is held.
     fn tune(&self, peer: NodeId, connection: &Connection) -> AbortOnDropHandle<&'static str> {
         Flow::of(connection).multiplex(connection);
+        // These tests accept streams from quinn directly.
+        futures_util::FutureExt::now_or_never(
+            Flow::of(connection).watch_accept(std::future::pending::<()>()),
+        );
 
         let connection = Arc::new(connection.clone());
         let datagrams = Arc::new(Backlog::new(Arc::clone(&connection)));

@@ -1,5 +1,6 @@
 //! Reads and lowers the flow control values in QUIC frames and transport parameters.
 
+use bytes::BytesMut;
 use quinn::{Side, StreamId, VarInt};
 use quinn_proto::coding::Codec as _;
 use quinn_proto::transport_parameters::TransportParameters;
@@ -30,6 +31,8 @@ pub(super) enum Frame {
         len: usize,
     },
     DataBlocked,
+    /// `STOP_SENDING` for this stream.
+    Stop(u64),
     Datagram,
     /// A datagram that contains [`RESUME`].
     Resume,
@@ -104,8 +107,8 @@ impl<'a> Frames<'a> {
             }
             // MAX_STREAMS, STREAMS_BLOCKED and RETIRE_CONNECTION_ID
             0x12 | 0x13 | 0x16 | 0x17 | 0x19 => self.skip_numbers(1),
-            // STOP_SENDING and STREAM_DATA_BLOCKED
-            0x05 | 0x15 => self.skip_numbers(2),
+            // STREAM_DATA_BLOCKED
+            0x15 => self.skip_numbers(2),
             // NEW_TOKEN
             0x07 => self.skip_string(),
             // CRYPTO and an application's CONNECTION_CLOSE
@@ -131,6 +134,11 @@ impl Iterator for Frames<'_> {
             0x04 => {
                 let id = self.number()?;
                 Some(Frame::Data { id, end: self.skip_numbers(1)?.number()?, is_final: true })
+            }
+            0x05 => {
+                let id = self.number()?;
+                self.skip_numbers(1)?;
+                Some(Frame::Stop(id))
             }
             kind @ 0x08..=0x0f => {
                 let id = self.number()?;
@@ -167,6 +175,29 @@ pub(super) fn lower_credit(mut payload: &mut [u8], mut choose: impl FnMut(Option
 
         payload = &mut payload[end..];
     }
+}
+
+/// Adds unlimited credit for each stream that an incoming packet stops.
+///
+/// If the connection is blocked when a stream is stopped, quinn only reports the stop to the writer
+/// once the stream has credit again. The peer never grants any, so the write would hang.
+pub(super) fn unblock_stopped_streams(payload: &mut BytesMut) {
+    const MAX_STREAM_DATA: VarInt = VarInt::from_u32(0x11);
+
+    let mut extended = BytesMut::new();
+    for frame in Frames::new(payload) {
+        if let Frame::Stop(id) = frame
+            && let Ok(id) = VarInt::from_u64(id)
+        {
+            for field in [MAX_STREAM_DATA, id, VarInt::MAX] {
+                field.encode(&mut extended);
+            }
+        }
+    }
+
+    // The original frames come last, because one of them may extend to the end of the packet.
+    extended.extend_from_slice(payload);
+    *payload = extended;
 }
 
 /// Returns the parameters that `side` sends, with initial stream windows of at most `window`.

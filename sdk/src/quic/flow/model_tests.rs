@@ -256,6 +256,24 @@ fn folders_that_do_not_fit_together_arrive_in_turn() {
 }
 
 #[test]
+fn folders_wait_until_the_application_turns_to_them() {
+    let mut hub = Hub::new(0, ReceiveLimits::default());
+    let mut queued = Vec::new();
+    for _ in 0..4 {
+        let client = hub.connect();
+        client.upload(250, 4 * MIB);
+        queued.push(std::mem::take(&mut client.reads));
+    }
+    hub.wait(60);
+
+    for (index, reads) in queued.into_iter().enumerate() {
+        hub.clients[index].reads = reads;
+        hub.finish();
+        assert_eq!(hub.closed, 0);
+    }
+}
+
+#[test]
 fn idle_connections_cost_nothing() {
     let mut hub = Hub::new(0, ReceiveLimits::default());
     let first = hub.time_upload();
@@ -316,6 +334,7 @@ fn a_stream_without_credit_for_its_first_byte_does_not_hang() {
         let client = hub.connect();
         client.send_file(20 * MIB);
         client.receiver.streams.on_accept(0);
+        client.receiver.streams.pending_accepts = 1;
     }
     hub.wait(120);
     assert_eq!(hub.closed, 0);

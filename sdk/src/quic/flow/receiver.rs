@@ -341,8 +341,9 @@ impl Receiver {
 
         // A paused stream may be hiding another, which has no credit to send its first byte.
         let may_block = is_entangled || (self.is_multiplexed && now >= self.changed_at + PAUSE);
-        let is_starved = may_block && credit.max(self.credit()) < INITIAL_WINDOW;
-        if self.compete(now, is_starved, room) && room.reserve >= MIN_STEP {
+        let is_starved =
+            may_block && credit.max(self.credit()) < INITIAL_WINDOW && self.streams.may_be_waiting();
+        if self.compete(now, is_starved, room) && room.reserve >= MIN_STEP && self.streams.may_be_waiting() {
             credit = credit.max(room.reserve.min(margin));
         }
 
@@ -410,6 +411,11 @@ impl Receiver {
             && !std::mem::replace(&mut self.has_reported, true)
         {
             account.report_shortage();
+        }
+
+        // The timeouts start when the application turns to this connection.
+        if !self.is_discarding && !self.streams.may_be_waiting() {
+            self.changed_at = now;
         }
 
         if self.deadline(room).is_some_and(|deadline| now >= deadline) {

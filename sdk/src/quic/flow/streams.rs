@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 ///
 /// It must be at least an eighth of quinn's window, because quinn reports reads in such steps.
 pub(in crate::quic) const BASE_STREAM_WINDOW: u32 = 2 << 20;
+/// quinn reports the reads from a stream in steps of this fraction of its window.
+const READ_REPORT_DIVISOR: u64 = 8;
 /// The total by which the windows of a connection's streams may exceed the base window.
 const MAX_EXTRA: u64 = 42 << 20;
 /// More entries than the highest stream limits allow. quinn validates a frame only afterwards.
@@ -24,6 +26,8 @@ pub(super) struct Streams {
     finished: Ranges,
     /// The sum of [`Stream::extra`].
     extra: u64,
+    /// The calls that are waiting for a new stream. Cancelled calls are included.
+    pub(super) pending_accepts: u64,
 }
 
 #[derive(Debug, Default)]
@@ -104,7 +108,17 @@ impl Streams {
 
     /// Returns whether the application may be waiting on one stream while others hold unread data.
     pub(super) fn may_have_blocked_reader(&self, unread: u64) -> bool {
-        !self.is_single(unread) && self.open.values().any(|stream| stream.is_accepted)
+        !self.is_single(unread)
+            && self.may_be_waiting()
+            && self.open.values().any(|stream| stream.is_accepted)
+    }
+
+    /// Returns whether the application may be waiting for data that has not arrived.
+    pub(super) fn may_be_waiting(&self) -> bool {
+        let may_be_empty = |stream: &Stream| stream.max_unread() <= self.quinn_window / READ_REPORT_DIVISOR;
+
+        self.pending_accepts > 0
+            || self.open.values().any(|stream| stream.is_accepted && may_be_empty(stream))
     }
 
     fn unfinished(&mut self, id: u64) -> Option<&mut Stream> {

@@ -175,3 +175,26 @@ async fn a_full_backlog_keeps_the_newest_datagrams_in_order() {
         assert_eq!(timeout(STEP_TIMEOUT, backlog.read()).await.unwrap().unwrap()[0], number);
     }
 }
+
+#[tokio::test]
+async fn a_write_fails_if_its_stream_is_stopped_while_the_connection_is_blocked() {
+    let sender = Node::new(1);
+    let mut receiver = Node::new(2);
+    introduce(&sender, &receiver);
+    let (outgoing, incoming) = connect(&sender, &mut receiver).await;
+    let _flow = receiver.quic.tune(sender.id, &incoming);
+
+    let mut send = outgoing.open_uni().await.unwrap();
+    let stopped = send.stopped();
+    let writing = tokio::spawn(async move { send.write_all(&vec![0; 4 << 20]).await });
+    wait_until("the stream is full", || outgoing.stats().frame_tx.stream_data_blocked > 0).await;
+
+    outgoing.set_send_window(0);
+    drop(incoming.accept_uni().await.unwrap());
+    stopped.await.unwrap();
+    tokio::task::yield_now().await;
+    outgoing.set_send_window(8 << 20);
+
+    let result = timeout(STEP_TIMEOUT, writing).await.unwrap().unwrap();
+    assert!(matches!(result, Err(quinn::WriteError::Stopped(_))), "{result:?}");
+}
