@@ -151,6 +151,7 @@ const NODE: &[Row] = &[
     ("--insecure-http", "x", SWITCH),
     ("--join-token", "mpj1xx", "token"),
     ("--json", "x", SWITCH),
+    ("--max-peers", "0", "1..=4294967295"),
     ("--key", "/nonexistent/dir/key", "No such file"),
     ("--log-format", "xml", "text, json"),
     ("--log-level", "loud", "off, error, warn"),
