@@ -279,6 +279,12 @@ impl Requests {
         .pop()
     }
 
+    /// Returns when a new introduction for an open path was requested, if it has not arrived yet.
+    pub(crate) fn roaming_since(&self, peer: NodeId) -> Option<Instant> {
+        let request = self.get(self.of_roaming(peer).pop()?)?;
+        request.ticket.is_none().then_some(request.since)
+    }
+
     pub(crate) fn of_roaming(&self, peer: NodeId) -> Vec<u32> {
         self.find(Key::Node(peer), |request| request.purpose == Purpose::Roam(peer))
     }

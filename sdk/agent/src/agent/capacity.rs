@@ -21,6 +21,8 @@ const MAX_USED_TICKETS: usize = 4_096;
 const BUSY_RETRY_DELAY_MS: u64 = 2_000;
 /// A timer that is this late shows that the node is short of CPU time.
 const MAX_TIMER_LAG: Duration = Duration::from_millis(500);
+/// A request that a responsive server has not handled after this time is waiting in a queue.
+const QUEUED_AFTER: Duration = Duration::from_secs(1);
 
 const OVERLOAD_HINT: &str = "the connection attempt timed out because this node is short of CPU time; give \
                              the process more CPU time, or connect to fewer peers concurrently";
@@ -122,6 +124,15 @@ impl Agent {
         for number in self.requests.of_ticket(ticket) {
             self.connect_failed(now, number, refusal.clone());
         }
+    }
+
+    /// Returns whether a new introduction to an online peer is delayed because either node is busy.
+    pub(super) fn is_reintroduction_queued(&self, now: Instant, peer: NodeId) -> bool {
+        self.requests.roaming_since(peer).is_some_and(|since| {
+            now >= since + QUEUED_AFTER
+                && self.control.has_heard_since(since)
+                && self.peers.get(&peer).is_some_and(|peer| peer.is_present)
+        })
     }
 
     fn report_busy(&mut self) -> Refusal {

@@ -290,7 +290,12 @@ impl Agent {
 
     /// Handles the expired timers of a peer's path.
     pub(super) fn run_path(&mut self, now: Instant, peer: NodeId) {
-        self.with_path(now, peer, |path, cx| path.handle_timeout(now, cx));
+        let is_overloaded = self.is_reintroduction_queued(now, peer);
+
+        self.with_path(now, peer, |path, cx| {
+            path.set_overloaded(is_overloaded);
+            path.handle_timeout(now, cx);
+        });
         self.close_sockets(now);
     }
 

@@ -137,6 +137,11 @@ impl Control {
         Some(half + scale(half, env.rng.next_u32()))
     }
 
+    /// Returns whether the node is connected, and has received a message after `since`.
+    pub(crate) fn has_heard_since(&self, since: Instant) -> bool {
+        matches!(&self.state, State::Member(presence) if presence.last_received > since)
+    }
+
     /// Checks the connection soon, unless a message from the server arrives first.
     pub(crate) fn expect_response(&mut self, now: Instant) {
         if let State::Member(presence) = &mut self.state

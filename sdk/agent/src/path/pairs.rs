@@ -47,6 +47,9 @@ const SLOW_RTT: Duration = Duration::from_millis(300);
 /// usually takes five seconds. With 25% loss in each direction, a false positive occurs once every
 /// few hours.
 const MAX_UNANSWERED: u32 = 10;
+/// How long the selected pair may be unresponsive while one of the nodes is overloaded. With the
+/// regular interval, this is the limit of RFC 7675.
+const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(25);
 /// The number of consecutive unanswered checks after which another pair is selected if possible.
 /// Reaching this limit usually takes two seconds, and the unresponsive pair continues to be
 /// checked. With 25% loss in each direction, a false positive occurs every few minutes and is
@@ -194,6 +197,8 @@ pub(super) struct Pairs {
     consent: SmallTimers<CandidatePair>,
     /// A decaying maximum of the selected pair's RTT, up to [`MAX_RETRY_INTERVAL`].
     peak_rtt: Duration,
+    /// Whether either node is probably overloaded, so that unanswered checks prove little.
+    pub(super) is_overloaded: bool,
 }
 
 impl Pairs {
@@ -570,11 +575,18 @@ impl Pairs {
     ///
     /// Pairs that are redundant or have been unresponsive for too long are dropped instead.
     pub(super) fn next_consent(&mut self, now: Instant) -> Option<(CandidatePair, u32)> {
+        let interval = CONSENT_RETRY_INTERVAL.max(self.peak_rtt);
+
         while let Some(pair) = self.consent.pop_due(now) {
             let is_redundant = self.is_redundant(now, pair);
             let Some(valid) = self.valid.get_mut(&pair) else { continue };
 
-            if valid.unanswered >= MAX_UNANSWERED || is_redundant {
+            let extensions = (valid.unanswered + 1).saturating_sub(MAX_UNANSWERED);
+            let may_extend = self.is_overloaded
+                && self.selected == Some(pair)
+                && interval * MAX_UNANSWERED + MAX_RETRY_INTERVAL * extensions <= OVERLOAD_TIMEOUT;
+
+            if (extensions > 0 && !may_extend) || is_redundant {
                 if !self.chosen.is_empty() {
                     self.inbound.retain(|known| *known != pair);
                 }
@@ -584,7 +596,8 @@ impl Pairs {
 
             valid.unanswered += 1;
             let unanswered = valid.unanswered;
-            self.consent.set(pair, Some(now + CONSENT_RETRY_INTERVAL.max(self.peak_rtt)));
+            let delay = if extensions > 0 { MAX_RETRY_INTERVAL } else { interval };
+            self.consent.set(pair, Some(now + delay));
             self.on_relay_check_due(now, pair);
 
             return Some((pair, unanswered));

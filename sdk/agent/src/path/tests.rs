@@ -397,6 +397,22 @@ fn a_silent_peer_is_given_up_and_its_owner_told_once() {
 }
 
 #[test]
+fn an_overloaded_peer_is_given_up_later() {
+    let mut world = World::new([Nat::PortRestricted; 2], false);
+    world.introduce();
+    world.run_for(Duration::from_secs(12));
+
+    world.is_cut = true;
+    world.nodes[0].path.set_overloaded(true);
+    world.tell(0, Input::Busy);
+    world.run_for(Duration::from_secs(20));
+    assert_eq!(world.nodes[0].losses, 0);
+
+    world.run_for(Duration::from_secs(10));
+    assert_eq!(world.nodes[0].losses, 1);
+}
+
+#[test]
 fn nothing_is_sent_without_a_ticket() {
     let mut world = World::new([Nat::Open; 2], true);
     let inputs = [
