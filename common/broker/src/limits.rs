@@ -48,7 +48,7 @@ pub struct Limits {
     pub tickets_per_target: usize,
     /// Running tickets that one node has requested for the same peer.
     pub tickets_per_pair: usize,
-    /// The most connection attempts that a fast node starts concurrently. Further requests are queued.
+    /// The most connection attempts that a fast node starts concurrently. Others are queued.
     pub starting_tickets: usize,
     /// Reports about paths and relays that are stored for all members with many peers.
     pub path_reports: usize,

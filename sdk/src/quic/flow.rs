@@ -109,7 +109,7 @@ impl Flow {
         {
             let mut receiver = self.receiver.lock();
             receiver.streams.on_accept(id.into());
-            // The first stream of a dialed connection is not tracked, so it always counts as awaited.
+            // The first stream of a dialed connection is not tracked, so it counts as awaited.
             receiver.streams.pending_accepts += u64::from(!receiver.is_multiplexed);
         }
 
