@@ -170,7 +170,7 @@ fn small_packets_do_not_starve_large_ones() {
     let mut line = Line::new();
     let mut large = 0;
     for now_ms in 0..20_000 {
-        // Each kind could fill the line by itself.
+        // Either size alone would saturate the link.
         assert!(line.push(packet(now_ms, 125)));
         if now_ms % 10 == 0 {
             assert!(line.push(packet(now_ms, PACKET_BYTES)));

@@ -3,7 +3,7 @@
 //! * The first quarter of the budget is *common*: any connection can fill it.
 //! * The *reserve*, up to seven eighths, is mainly for connections whose streams block each other.
 //!   They use it one at a time, because an equal share might not be enough for any of them. The
-//!   connection whose turn it is, the *leader*, is the one that already holds the most. It only
+//!   connection with the most unread data goes first, and is called the *leader*. It only
 //!   qualifies while the application may be waiting for its data.
 //! * The next sixteenth is for connections that the application is reading.
 //! * In the last sixteenth, the packets of all other connections are discarded.
