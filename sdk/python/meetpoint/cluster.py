@@ -53,7 +53,7 @@ from .members import (
 )
 from .messages import Broadcast, Handler, Payload, Received, Subscription, TopicMessage, handle, payload_bytes
 from .node import Node, Protocol
-from .start import NotStarted, Texts, pairs
+from .start import NotStarted, Texts, pairs, require_full_build
 from .transactions import Participant, Transaction, take_part
 
 __all__ = [
@@ -124,6 +124,8 @@ class Cluster:
         temporary_data: bool = False,
         key_file: str | os.PathLike[str] | None = None,
     ) -> None:
+        require_full_build("Cluster")
+
         given = {key: value for key, value in locals().items() if key not in ("self", "name")}
         self._settings = list(pairs(given))
         self._name = name

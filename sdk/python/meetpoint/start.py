@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterable, Mapping
 from typing import NoReturn, Union
 
+from . import _native
 from .errors import StartError
 
 Texts = Union[str, Iterable[str]]
@@ -19,6 +20,16 @@ class NotStarted:
 
     def __getattr__(self, attribute: str) -> NoReturn:
         raise StartError(f"the {self._what} has not been started; call `await {self._what}.start()`, or use `async with`")
+
+
+def require_full_build(feature: str) -> None:
+    """Raises StartError in the client-only build, which does not contain the server."""
+    if not hasattr(_native, feature):
+        raise StartError(
+            f"{feature} is not included in meetpoint-client; run `pip uninstall meetpoint-client "
+            "meetpoint`, and then install the full package with `pip install ./sdk/python` in a "
+            "clone of the repository, or from the `meetpoint` wheel of a release"
+        )
 
 
 def pairs(settings: Mapping[str, object]) -> Iterable[tuple[str, str]]:

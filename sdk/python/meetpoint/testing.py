@@ -12,6 +12,7 @@ from weakref import WeakSet
 from . import _native
 from .errors import ArgumentError, StartError
 from .node import Node
+from .start import require_full_build
 
 __all__ = ["TestServer"]
 
@@ -27,6 +28,7 @@ class TestServer:
     __test__ = False
 
     def __init__(self, *, relay_only: bool = False, flags: Sequence[str] = ()) -> None:
+        require_full_build("TestServer")
         if isinstance(flags, str):
             raise ArgumentError('flags must be a list, such as ["--relay-rate", "100k"]')
 

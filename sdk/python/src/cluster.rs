@@ -27,7 +27,6 @@ use crate::futures::{Exception, Handle, Make, exception, future_or_exception};
 use crate::lease::Lease;
 use crate::node::{Endpoint, duration, exact_duration};
 use participant::Participant;
-pub(crate) use reply::Reply;
 
 /// Founds a cluster or joins it.
 #[pyfunction]

@@ -10,6 +10,7 @@
 mod arrivals;
 mod byte_stream;
 mod close_reason;
+#[cfg(feature = "cluster")]
 mod cluster;
 mod connection;
 mod futures;
@@ -18,7 +19,9 @@ mod logs;
 mod node;
 mod passes;
 mod python_thread;
+mod reply;
 mod room;
+#[cfg(feature = "cluster")]
 mod testing;
 
 /// See the package's `_native.pyi`.
@@ -34,8 +37,9 @@ mod _native {
     use crate::byte_stream::{ByteStream, Listener};
     #[pymodule_export]
     use crate::close_reason::is_transient_reason;
+    #[cfg(feature = "cluster")]
     #[pymodule_export]
-    use crate::cluster::{Cluster, Reply, start_member};
+    use crate::cluster::{Cluster, start_member};
     #[pymodule_export]
     use crate::connection::{Connection, Receiver, Sender};
     #[pymodule_export]
@@ -49,7 +53,10 @@ mod _native {
     #[pymodule_export]
     use crate::python_thread::stop;
     #[pymodule_export]
+    use crate::reply::Reply;
+    #[pymodule_export]
     use crate::room::Room;
+    #[cfg(feature = "cluster")]
     #[pymodule_export]
     use crate::testing::TestServer;
 

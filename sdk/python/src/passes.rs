@@ -6,9 +6,9 @@ use std::sync::Arc;
 use meetpoint::NodeId;
 use pyo3::prelude::*;
 
-use crate::cluster::Reply;
 use crate::futures::exception;
 use crate::python_thread;
+use crate::reply::Reply;
 
 /// A new secret key in PEM.
 #[pyfunction]
@@ -18,7 +18,8 @@ pub(crate) fn new_key(py: Python<'_>) -> PyResult<String> {
 
 /// Asks the result of `meetpoint.passes.backend` for a pass. Cancelling cancels its task.
 pub(crate) async fn fetch(backend: Arc<Py<PyAny>>, key: NodeId) -> Result<String, String> {
-    let (reply, mut answer) = Reply::new();
+    // The SDK validates the pass.
+    let (reply, mut answer) = Reply::new(usize::MAX);
     python_thread::send(Box::new(move |py| {
         // The call fails if the loop is closed, which drops the reply.
         let _ = backend.call1(py, (key.to_string(), reply));

@@ -4,11 +4,12 @@ use std::future::pending;
 use std::time::Duration;
 
 use bytes::Bytes;
-use meetpoint_cluster::{ParseTransactionError, TransactionId};
+use meetpoint_cluster::{MAX_PAYLOAD_LEN, ParseTransactionError, TransactionId};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 
-use super::reply::{Fields, Reply};
+use super::reply::Fields;
+use crate::reply::Reply;
 
 /// Time until a step is tried again that Python could not do.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,7 +32,7 @@ impl Participant {
 
     /// A step comes to Python as a message whose name has the step and the transaction.
     async fn step(&self, step: &str, id: TransactionId, part: Bytes) -> Result<(), String> {
-        let (reply, answer) = Reply::new();
+        let (reply, answer) = Reply::new(MAX_PAYLOAD_LEN);
         let fields = (String::new(), String::new(), format!("{step} {id}"), part.to_vec(), None, reply);
         // If Python reads no more, the reply is dropped here.
         let _ = self.steps.send(fields);
