@@ -157,6 +157,8 @@ export function toBytes(data: Data): Uint8Array {
   if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength);
   if (data instanceof ArrayBuffer) return new Uint8Array(data);
 
-  const message = `expected binary data, not ${typeof data}; use a TextEncoder for strings`;
+  const message =
+    `expected binary data, not ${typeof data}; ` +
+    "use a TextEncoder for a string, or blob.stream() for a Blob or File";
   throw new MeetpointError("argument", message);
 }
