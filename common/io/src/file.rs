@@ -4,9 +4,11 @@
 //! is first written to a temporary file in the same directory. Committing the write syncs that
 //! file, moves it to the target path, and then syncs the directory.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
 
 #[cfg_attr(unix, path = "file/unix.rs")]
 #[cfg_attr(windows, path = "file/windows.rs")]
@@ -15,6 +17,10 @@ mod system;
 
 /// The largest file of settings, in MiB. A bundle of all public certificate authorities has less than one.
 const MAX_SETTINGS_MIB: u64 = 2;
+
+/// The wait for a directory's lock is limited, because the application itself may be holding it.
+const LOCK_ATTEMPTS: u32 = 200;
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The permissions of a new file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -158,19 +164,11 @@ impl AtomicFile {
         Ok(())
     }
 
-    /// Creates the target and never replaces it. Needs a file system with hard links.
+    /// Creates the target using [`rename_if_absent`], so an existing file is not replaced.
     ///
     /// # Errors
     /// [`ErrorKind::AlreadyExists`] if the target exists; else as for [`commit`](Self::commit).
     pub fn commit_new(self) -> io::Result<()> {
-        self.commit_by(|from, to| fs::hard_link(from, to).and_then(|()| fs::remove_file(from)))
-    }
-
-    /// Creates the target by [`rename_if_absent`], which also works without hard links.
-    ///
-    /// # Errors
-    /// As for [`commit_new`](Self::commit_new).
-    pub fn commit_if_absent(self) -> io::Result<()> {
         self.commit_by(rename_if_absent)
     }
 
@@ -221,16 +219,41 @@ pub fn write(target: &Path, suffix: &str, mode: Mode, content: &[u8]) -> io::Res
 
 /// Renames a file unless the new name is taken.
 ///
-/// Memory cards and some network drives have no hard links. There, a file that appears between the check and the rename is replaced.
+/// Android, memory cards and some network drives do not support hard links. There, concurrent calls
+/// are only safe if the directory can be locked, and other ways of creating the file are not
+/// excluded.
 ///
 /// # Errors
 /// [`ErrorKind::AlreadyExists`] if the name is taken, or the error of the file system.
 pub fn rename_if_absent(from: &Path, to: &Path) -> io::Result<()> {
     match fs::hard_link(from, to) {
         Ok(()) => fs::remove_file(from),
-        Err(_) if fs::symlink_metadata(to).is_ok() => Err(ErrorKind::AlreadyExists.into()),
-        Err(_) => fs::rename(from, to),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(error),
+        Err(_) => rename_under_lock(from, to),
     }
+}
+
+fn rename_under_lock(from: &Path, to: &Path) -> io::Result<()> {
+    let _lock = lock_directory(folder_of(to));
+
+    if fs::symlink_metadata(to).is_ok() {
+        return Err(ErrorKind::AlreadyExists.into());
+    }
+    fs::rename(from, to)
+}
+
+/// Locks a directory until the result is dropped, if that is possible.
+fn lock_directory(path: &Path) -> Option<File> {
+    let directory = File::open(path).ok()?;
+
+    for _ in 0..LOCK_ATTEMPTS {
+        match directory.try_lock() {
+            Ok(()) => return Some(directory),
+            Err(TryLockError::WouldBlock) => thread::sleep(LOCK_RETRY_INTERVAL),
+            Err(TryLockError::Error(_)) => break,
+        }
+    }
+    None
 }
 
 /// Removes a file, if there is one.
@@ -294,7 +317,7 @@ mod tests {
         let cases: [(&str, Commit, bool); 3] = [
             ("commit", AtomicFile::commit, true),
             ("commit_new", AtomicFile::commit_new, false),
-            ("commit_if_absent", AtomicFile::commit_if_absent, false),
+            ("without hard links", |file| file.commit_by(rename_under_lock), false),
         ];
         for (name, commit, replaces) in cases {
             let folder = tempfile::tempdir().unwrap();
@@ -309,6 +332,28 @@ mod tests {
                 if replaces { (Ok(()), "second") } else { (Err(ErrorKind::AlreadyExists), "first") };
             assert_eq!(attempt("second"), (outcome, content.to_owned()), "{name}");
             assert_eq!(names_in(folder.path()), ["a.txt"], "{name}");
+        }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn one_of_several_writers_wins_without_hard_links() {
+        for _ in 0..20 {
+            let directory = tempfile::tempdir().unwrap();
+            let target = directory.path().join("key");
+            let barrier = std::sync::Barrier::new(4);
+            let attempt = |name: &'static str| {
+                let source = directory.path().join(name);
+                fs::write(&source, name).unwrap();
+                barrier.wait();
+                rename_under_lock(&source, &target).is_ok().then_some(name)
+            };
+
+            let winners: Vec<_> = thread::scope(|scope| {
+                let writers = ["a", "b", "c", "d"].map(|name| scope.spawn(move || attempt(name)));
+                writers.into_iter().filter_map(|writer| writer.join().unwrap()).collect()
+            });
+            assert_eq!(winners, [fs::read_to_string(&target).unwrap()]);
         }
     }
 

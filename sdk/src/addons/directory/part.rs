@@ -94,6 +94,6 @@ impl Part {
         let (handle, _) = content.ok_or(io::ErrorKind::BrokenPipe)?;
         // The slow step runs apart from the commit, so that a fetch that is cancelled during it leaves no file.
         blocking(move || handle.sync_all()).await?;
-        blocking(move || file.commit_if_absent()).await
+        blocking(move || file.commit_new()).await
     }
 }
