@@ -11,6 +11,8 @@ mod lookups;
 pub(crate) mod nat64;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) mod netcheck;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) mod roots;
 pub(crate) mod route;
 #[cfg(target_family = "wasm")]
 #[path = "network/web/server_socket.rs"]

@@ -36,6 +36,7 @@ use tokio::net::{TcpSocket, TcpStream, UdpSocket, lookup_host};
 
 use super::lookups::Lookups;
 use super::nat64::NodeNat64;
+use super::roots::Roots;
 use crate::tasks::SyncBoxFuture;
 
 /// Segments of this size fit IPv6's minimum MTU of 1,280 bytes, so they pass tunnels that drop longer packets without ICMP.
@@ -98,6 +99,7 @@ pub(crate) struct Egress {
     lookups: Lookups,
     pub(crate) proxy: ProxySetting,
     pub(crate) nat64: NodeNat64,
+    pub(crate) roots: Roots,
 }
 
 /// The proxy for a node's TCP connections.

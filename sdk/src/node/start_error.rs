@@ -34,6 +34,14 @@ pub enum StartError {
     /// [`Builder::proxy`]: crate::Builder::proxy
     #[error("{}", meetpoint_io::proxy::InvalidProxy)]
     Proxy,
+    /// A bundle passed to [`Builder::root_certificates`] contains no valid certificate.
+    ///
+    /// [`Builder::root_certificates`]: crate::Builder::root_certificates
+    #[error(
+        "the root certificates contain no valid certificate; supply the contents of a PEM file \
+         (\"-----BEGIN CERTIFICATE-----...\"), not its path"
+    )]
+    RootCertificates,
     /// A server address is invalid, or too many servers or sources are configured.
     #[error(transparent)]
     Server(#[from] ServerError),

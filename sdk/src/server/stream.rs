@@ -24,7 +24,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::secret_trust::{self, Unproven};
-use super::tls::{self, Pins, Roots, Unverified};
+use super::tls::{self, Pins, Unverified};
 use super::url::ServerUrl;
 use crate::network::egress::Egress;
 use crate::network::interfaces;
@@ -52,7 +52,6 @@ impl OpenOptions {
             tls_name: None,
             pins: pin.into_iter().collect(),
             insecure_http,
-            roots: Roots::Native,
             secrets: Arc::default(),
             egress,
         }
@@ -273,7 +272,7 @@ async fn secured_as(
 ) -> Result<TlsStream<Box<dyn ByteStream>>, OpenError> {
     let server = &options.server;
     let failed = |source: io::Error| OpenError::Tls { server: server.clone(), source };
-    let config = tls::client_config(pins, options.roots.clone(), protocols, unverified)
+    let config = tls::client_config(pins, options.egress.roots.clone(), protocols, unverified)
         .map_err(|error| failed(io::Error::other(error)))?;
     let name = options.tls_name.clone().unwrap_or_else(|| server.host.clone());
     let name = ServerName::try_from(name).map_err(|error| failed(io::Error::other(error)))?;

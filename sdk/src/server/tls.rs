@@ -15,7 +15,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use meetpoint_io::tls::{ServerCertificate, issuer, native_roots};
+use meetpoint_io::tls::{ServerCertificate, issuer};
 use meetpoint_proto::id::Fingerprint;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
@@ -26,10 +26,11 @@ use rustls::{CertificateError, ClientConfig, Error, OtherError};
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
+use crate::network::roots::Roots;
+
 mod trust;
 
 pub use trust::Pins;
-pub(crate) use trust::Roots;
 use trust::UnknownIssuer;
 
 /// The control channel is a WebSocket, which starts as HTTP/1.1 (RFC 6455, section 1.7). The second name is that of STUN and
@@ -124,13 +125,8 @@ impl ServerVerifier {
 
     fn public(&self) -> Option<&WebPkiServerVerifier> {
         let verifier = self.public.get_or_init(|| {
-            let roots = match &self.roots {
-                Roots::Native => Arc::new(native_roots()),
-                #[cfg(test)]
-                Roots::Given(roots) => Arc::clone(roots),
-            };
             // The builder refuses an empty store: then no public certificate is trusted.
-            WebPkiServerVerifier::builder_with_provider(roots, Arc::new(ring::default_provider()))
+            WebPkiServerVerifier::builder_with_provider(self.roots.load(), Arc::new(ring::default_provider()))
                 .build()
                 .ok()
         });

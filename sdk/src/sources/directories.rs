@@ -22,7 +22,7 @@ use super::announcement::seed_name;
 use super::{FoundSeed, Search, SeedSource, Seeds, ServerError, SourceError};
 use crate::network::http::{self, HttpError, Method, Request};
 use crate::server::stream::{self, OpenError, OpenOptions};
-use crate::server::tls::{Pins, Roots};
+use crate::server::tls::Pins;
 use crate::server::url::ServerUrl;
 
 /// How often the list is read, and an entry renewed.
@@ -113,7 +113,6 @@ impl Api {
             tls_name: None,
             pins: Pins::default(),
             insecure_http: self.insecure_http,
-            roots: Roots::Native,
             secrets: Arc::default(),
             egress: Arc::clone(seeds.egress()),
         };

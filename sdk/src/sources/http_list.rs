@@ -10,7 +10,7 @@ use thiserror::Error;
 use super::{Search, SeedSource, Seeds, SourceError, text};
 use crate::network::http::{self, HttpError, Request};
 use crate::server::stream::{self, OpenError, OpenOptions};
-use crate::server::tls::{Pins, Roots};
+use crate::server::tls::Pins;
 use crate::server::url::{ServerUrl, UrlError};
 
 /// How often the list is fetched again.
@@ -115,7 +115,6 @@ impl HttpList {
             tls_name: None,
             pins: self.pins.clone(),
             insecure_http: self.insecure_http,
-            roots: Roots::Native,
             secrets: Arc::default(),
             egress: Arc::clone(seeds.egress()),
         };

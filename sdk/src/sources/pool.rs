@@ -15,7 +15,7 @@ use super::{FoundSeed, SeedChange, SeedSource, ServerError, SourceEvent};
 use crate::network::egress::Egress;
 use crate::server::secret_trust::SecretTrust;
 use crate::server::stream::{OpenError, OpenOptions};
-use crate::server::tls::{Pins, Roots};
+use crate::server::tls::Pins;
 use crate::server::url::{MAX_SERVERS, ServerUrl};
 
 /// A server as the user named it.
@@ -284,7 +284,6 @@ impl Pool {
             tls_name: server.tls_name.clone(),
             pins: server.fingerprint.map_or_else(|| self.pins.clone(), |print| self.pins.with(print)),
             insecure_http: self.insecure_http,
-            roots: Roots::Native,
             secrets: Arc::clone(&self.secrets),
             egress: Arc::clone(&self.egress),
         };

@@ -16,6 +16,7 @@ impl Builder {
             ("a declared network type", self.declared.is_some(), NO_UDP),
             ("detours", self.detours.is_some(), NO_UDP),
             ("a proxy", self.proxy.is_some(), "configure the proxy in the browser instead"),
+            ("root certificates", !self.root_certificates.is_empty(), "add them to the browser instead"),
             (
                 "a fingerprint",
                 !self.fingerprints.is_empty(),
@@ -46,6 +47,7 @@ mod tests {
 
         for (builder, expected) in [
             (page().key_file("alice.key"), "a key file"),
+            (page().root_certificates(""), "root certificates"),
             (page().port(4000), "a UDP address"),
             (page().proxy("http://proxy:3128"), "a proxy"),
             (page().expect_network(ClusterNetwork::Private), "PRIVATE"),

@@ -171,6 +171,32 @@ impl Builder {
         self
     }
 
+    /// Trusts the certificate authorities in a PEM bundle instead of the system's trust store.
+    ///
+    /// Use this for a private CA, or on a system whose trust store cannot be read, such as Android.
+    /// The certificates apply to the node's TLS connections to servers, relays and seed sources.
+    /// You can call this method repeatedly to add several bundles. A server that matches a
+    /// [fingerprint](Builder::fingerprint) or proves that it knows the
+    /// [cluster secret](Builder::cluster_secret) is still trusted.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = meetpoint::Node::builder("https://rendezvous.example:8080")
+    ///     .name("alice")
+    ///     .join_token(token)
+    ///     .root_certificates(std::fs::read_to_string("ca.pem")?)
+    ///     .start()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn root_certificates(mut self, pem: impl Into<String>) -> Self {
+        self.root_certificates.push(pem.into());
+        self
+    }
+
     /// Sets whether the node may use unencrypted HTTP to connect to a remote server.
     ///
     /// Defaults to `false`, which allows plain HTTP only for servers on the local machine.

@@ -208,6 +208,12 @@ impl Builder {
         if let Some(url) = &self.proxy {
             egress.set_proxy(url).map_err(|_| StartError::Proxy)?;
         }
+
+        #[cfg(not(target_family = "wasm"))]
+        {
+            let roots = crate::network::roots::Roots::from_pem(&self.root_certificates);
+            egress.roots = roots.ok_or(StartError::RootCertificates)?;
+        }
         Ok(egress)
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::network::egress::Egress;
 use crate::server::secret_trust::SecretTrust;
-use crate::server::tls::{Pins, Roots};
+use crate::server::tls::Pins;
 use crate::server::url::ServerUrl;
 
 /// From the name's look-up to the upgraded channel. Two lost packets on a slow link fit in it.
@@ -24,8 +24,6 @@ pub(crate) struct OpenOptions {
     pub(crate) pins: Pins,
     /// Whether plain HTTP may leave this machine.
     pub(crate) insecure_http: bool,
-    /// The roots that public certificates are verified by.
-    pub(crate) roots: Roots,
     /// Trust in servers that nothing else vouches for.
     pub(crate) secrets: Arc<SecretTrust>,
     /// The gate that connections pass.

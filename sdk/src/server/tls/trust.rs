@@ -1,22 +1,10 @@
-//! The keys and root certificates that a node trusts. A page leaves TLS to the browser.
+//! The server keys that a node trusts. A page leaves TLS to the browser.
 
 use std::fmt;
 use std::sync::Arc;
 
 use meetpoint_proto::id::Fingerprint;
 use thiserror::Error;
-
-/// The root certificates against which public certificates are verified.
-#[derive(Debug, Clone, Default)]
-pub(crate) enum Roots {
-    /// The machine's own, read when a certificate first needs them. That takes milliseconds, which a node with the right fingerprint never
-    /// spends.
-    #[default]
-    Native,
-    /// The roots of a test.
-    #[cfg(test)]
-    Given(Arc<rustls::RootCertStore>),
-}
 
 /// A set of pinned public key fingerprints.
 ///
@@ -39,7 +27,7 @@ impl PartialEq for Pins {
 #[error(
     "the certificate was issued by \"{0}\", which this machine does not trust. If this is a TLS-inspecting \
      proxy, add its CA certificate to the system trust store, or set SSL_CERT_FILE to that certificate's \
-     path"
+     path. If the node has its own root certificates, add it to those instead"
 )]
 pub(crate) struct UnknownIssuer(pub(super) String);
 

@@ -6,7 +6,6 @@ use futures_util::{SinkExt, StreamExt};
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_test_support::binary::STEP_TIMEOUT;
 use rcgen::CertifiedKey;
-use rustls::RootCertStore;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -18,9 +17,10 @@ use tokio_tungstenite::tungstenite::Message;
 
 use super::*;
 use crate::network::egress::{Blocked, Egress};
+use crate::network::roots::Roots;
 use crate::server::secret_trust::SecretTrust;
 use crate::server::stream::refuse_remote;
-use crate::server::tls::{Pins, Roots};
+use crate::server::tls::Pins;
 
 /// A server with a self-signed certificate for `localhost`.
 struct Server {
@@ -44,8 +44,6 @@ async fn server() -> Server {
     let fingerprint = Fingerprint::from_bytes(
         Sha256::digest(rcgen::PublicKeyData::subject_public_key_info(&signing_key)).into(),
     );
-    let mut roots = RootCertStore::empty();
-    roots.add(cert.der().clone()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -75,7 +73,7 @@ async fn server() -> Server {
             });
         }
     });
-    Server { port, fingerprint, roots: Roots::Given(Arc::new(roots)), task }
+    Server { port, fingerprint, roots: Roots::from_pem(&[cert.pem()]).unwrap(), task }
 }
 
 async fn repeat(stream: impl AsyncRead + AsyncWrite + Unpin) {
@@ -96,10 +94,15 @@ fn options(url: &str) -> OpenOptions {
         tls_name: None,
         pins: Pins::default(),
         insecure_http: false,
-        roots: Roots::Given(Arc::new(RootCertStore::empty())),
         secrets: Arc::default(),
-        egress: Arc::default(),
+        egress: trusting(Roots::Given(Arc::new(rustls::RootCertStore::empty()))),
     }
+}
+
+fn trusting(roots: Roots) -> Arc<Egress> {
+    let mut egress = Egress::default();
+    egress.roots = roots;
+    Arc::new(egress)
 }
 
 #[derive(Debug, PartialEq)]
@@ -149,7 +152,7 @@ async fn server_is_trusted_by_pin_or_roots() {
         let mut options = options(&format!("{scheme}://{host}:{}", server.port));
         options.pins = pin.into_iter().collect();
         if vouched {
-            options.roots = server.roots.clone();
+            options.egress = trusting(server.roots.clone());
         }
         assert_eq!(outcome(&options).await, expect, "{scheme} {host} {pin:?} vouched: {vouched}");
     }
@@ -176,7 +179,7 @@ async fn a_server_that_does_not_prove_the_secret_is_told_nothing() {
     assert!(matches!(error, OpenError::SecretUnproven { .. }), "{error}");
     // A server that the roots vouch for does not have to prove the secret.
     options.server = format!("https://localhost:{}", server.port).parse().unwrap();
-    options.roots = server.roots.clone();
+    options.egress = trusting(server.roots.clone());
     assert_eq!(outcome(&options).await, Outcome::Secure);
     // Nor does a server that the node knows by its fingerprint.
     options.pins = [server.fingerprint].into_iter().collect();
@@ -187,7 +190,7 @@ async fn a_server_that_does_not_prove_the_secret_is_told_nothing() {
 async fn the_machines_own_roots_are_the_default() {
     let server = server().await;
     let mut options = options(&format!("https://localhost:{}", server.port));
-    options.roots = Roots::default();
+    options.egress = trusting(Roots::default());
     assert_eq!(outcome(&options).await, Outcome::Untrusted);
 }
 
