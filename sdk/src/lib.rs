@@ -237,7 +237,7 @@ pub mod connections {
 /// Rooms, in which nodes discover each other, and leases, which are distributed locks.
 pub mod coordination {
     pub use crate::api::lease::{Lease, LeaseError};
-    pub use crate::api::room::{Room, RoomError, RoomEvent, RoomMember};
+    pub use crate::api::room::{Room, RoomError, RoomEvent, RoomEvents, RoomMember};
 }
 
 /// Paths, statistics and NAT detection.

@@ -1,5 +1,6 @@
 //! Rooms, which are named groups in which nodes can discover each other.
 
+mod events;
 mod mates;
 mod roster;
 
@@ -20,6 +21,7 @@ use super::command::Command;
 use super::dialer::Dialer;
 use super::peer_ref::PeerRef;
 use super::shared::Shared;
+pub use events::RoomEvents;
 pub(super) use mates::RoomMates;
 use roster::Roster;
 
@@ -136,8 +138,7 @@ impl RoomError {
 #[derive(Debug)]
 #[must_use = "the node leaves the room when this handle is dropped"]
 pub struct Room {
-    roster: Arc<Mutex<Roster>>,
-    changes: mpsc::Receiver<()>,
+    events: RoomEvents,
     shared: Arc<Shared>,
 }
 
@@ -150,15 +151,16 @@ impl Room {
         check_room_name(name).map_err(|error| RoomError::Name(error.into()))?;
         let profile = Profile { metadata, ..Profile::default() };
         profile.check().map_err(RoomError::Metadata)?;
-        let (changed, changes) = mpsc::channel(1);
-        let mut room = Self { roster: Arc::default(), changes, shared: Arc::clone(&dialer.shared) };
-        dialer.shared.room_mates.add(&room.roster);
 
-        let writer =
-            RoomWriter { name: name.to_owned(), roster: Arc::clone(&room.roster), changed, dropped_at: None };
+        let roster = Arc::default();
+        dialer.shared.room_mates.add(&roster);
+        let (events, changed) = RoomEvents::new(Arc::clone(&roster));
+        let mut room = Self { events, shared: Arc::clone(&dialer.shared) };
+
+        let writer = RoomWriter { name: name.to_owned(), roster, changed, dropped_at: None };
         let command = Command::EnterRoom { writer, metadata: profile.metadata };
         dialer.commands.send(command).await.map_err(|_| RoomError::NodeEnded)?;
-        room.wait(|roster| roster.is_entered.then_some(())).await?;
+        room.events.wait(|roster, _| roster.is_entered.then_some(())).await?;
         Ok(room)
     }
 
@@ -178,7 +180,7 @@ impl Room {
     /// ```
     #[must_use]
     pub fn members(&self) -> Vec<RoomMember> {
-        self.roster.lock().members.values().cloned().collect()
+        self.events.roster.lock().members.values().cloned().collect()
     }
 
     /// Waits for the next change in the room's membership.
@@ -213,7 +215,7 @@ impl Room {
     /// # }
     /// ```
     pub async fn next(&mut self) -> Result<RoomEvent, RoomError> {
-        self.wait(|roster| roster.pop().map(|(event, _)| event)).await
+        self.events.next().await
     }
 
     /// Waits for the next new member and returns it.
@@ -242,25 +244,36 @@ impl Room {
     /// # }
     /// ```
     pub async fn next_joined(&mut self) -> Result<RoomMember, RoomError> {
-        self.wait(Roster::pop_joined).await
+        self.events.next_joined().await
     }
 
-    async fn wait<T>(&mut self, take: fn(&mut Roster) -> Option<T>) -> Result<T, RoomError> {
-        loop {
-            let found = take(&mut self.roster.lock());
-            if let Some(found) = found {
-                return Ok(found);
-            }
-            if self.changes.recv().await.is_none() {
-                return Err(self.roster.lock().error.clone().unwrap_or(RoomError::NodeEnded));
-            }
-        }
+    /// Subscribes to the room's events, without affecting [`Room::next`] or other subscriptions.
+    ///
+    /// The subscription starts with a [`RoomEvent::Joined`] for each current member. It does not
+    /// keep the node in the room. After this handle is dropped, it fails with
+    /// [`RoomError::NodeEnded`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # fn example(room: &meetpoint::Room) {
+    /// let mut events = room.events();
+    /// tokio::spawn(async move {
+    ///     while let Ok(event) = events.next().await {
+    ///         println!("{event:?}");
+    ///     }
+    /// });
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn events(&self) -> RoomEvents {
+        RoomEvents::new(Arc::clone(&self.events.roster)).0
     }
 }
 
 impl Drop for Room {
     fn drop(&mut self) {
-        self.changes.close();
+        self.events.changes.close();
         self.shared.room_dropped.notify_one();
     }
 }
@@ -285,8 +298,6 @@ impl RoomWriter {
 
     pub(crate) fn write(&self, news: RoomNews) {
         self.roster.lock().apply(news);
-        // If the channel is full, a wakeup is already pending.
-        let _ = self.changed.try_send(());
     }
 
     pub(crate) fn fail(self, error: RoomError) {
@@ -296,6 +307,6 @@ impl RoomWriter {
 
 impl Drop for RoomWriter {
     fn drop(&mut self) {
-        self.roster.lock().members.clear();
+        self.roster.lock().close();
     }
 }

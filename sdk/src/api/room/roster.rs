@@ -1,53 +1,103 @@
-//! Tracks the members of a room and queues a bounded number of membership events.
+//! Tracks the members of a room and queues a bounded number of events for each reader.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use meetpoint_agent::RoomNews;
 use meetpoint_proto::{NatBehavior, NodeId, wire};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
 
 use super::{RoomError, RoomEvent, RoomMember};
 
-/// Capacity of the event queue. It is large enough to hold the difference between any two states of
+/// Capacity of an event queue. It is large enough to hold the difference between any two states of
 /// a room.
 const MAX_EVENTS: usize = 4_096;
 
+type Members = BTreeMap<NodeId, RoomMember>;
+
 #[derive(Debug, Default)]
 pub(super) struct Roster {
-    pub(super) members: BTreeMap<NodeId, RoomMember>,
+    pub(super) members: Members,
     /// The NAT behavior of members, learned from introductions.
     pub(super) behaviors: BTreeMap<NodeId, NatBehavior>,
     pub(super) is_entered: bool,
     pub(super) error: Option<RoomError>,
-    /// The reader's view of the members, based on the events it has consumed so far.
-    read: BTreeMap<NodeId, RoomMember>,
-    events: VecDeque<RoomEvent>,
+    is_closed: bool,
+    readers: Vec<Reader>,
+}
+
+#[derive(Debug)]
+struct Reader {
+    /// This lock is only taken while the roster is locked.
+    queue: Arc<Mutex<EventQueue>>,
+    changed: mpsc::Sender<()>,
 }
 
 impl Roster {
+    /// Adds a reader and returns its queue, which starts with a join for each current member.
+    pub(super) fn subscribe(&mut self, changed: mpsc::Sender<()>) -> Arc<Mutex<EventQueue>> {
+        let mut queue = EventQueue::default();
+        queue.merge(&self.members);
+        let queue = Arc::new(Mutex::new(queue));
+
+        self.readers.retain(|reader| !reader.changed.is_closed());
+        if !self.is_closed {
+            self.readers.push(Reader { queue: Arc::clone(&queue), changed });
+        }
+        queue
+    }
+
+    /// Updates the room and wakes its readers.
     pub(super) fn apply(&mut self, news: RoomNews) {
+        let event = self.update(news);
+
+        self.readers.retain(|reader| !reader.changed.is_closed());
+        for reader in &self.readers {
+            if let Some(event) = &event {
+                reader.queue.lock().push(event.clone(), &self.members);
+            }
+            // If the channel is full, a wakeup is already pending.
+            let _ = reader.changed.try_send(());
+        }
+    }
+
+    /// Notifies the readers that no more events will follow.
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+        self.members.clear();
+        self.readers.clear();
+    }
+
+    fn update(&mut self, news: RoomNews) -> Option<RoomEvent> {
         match news {
             RoomNews::Joined(member) => {
                 let wire::RoomMember { id, name, attributes, metadata } = *member;
                 let member =
                     RoomMember { id, name, owner: attributes.owner, tags: attributes.tags, metadata };
                 self.members.insert(id, member.clone());
-                self.events.push_back(RoomEvent::Joined(member));
+                return Some(RoomEvent::Joined(member));
             }
             RoomNews::Left(id) => {
                 self.behaviors.remove(&id);
-                self.events.extend(self.members.remove(&id).map(RoomEvent::Left));
+                return self.members.remove(&id).map(RoomEvent::Left);
             }
             RoomNews::Entered => self.is_entered = true,
             RoomNews::Refused(refusal) => self.error = Some(RoomError::Refused(refusal)),
         }
-        if self.events.len() > MAX_EVENTS {
-            let left = self.read.values().filter(|member| !self.members.contains_key(&member.id));
-            let joined = self.members.values().filter(|member| self.read.get(&member.id) != Some(*member));
-            self.events =
-                left.cloned().map(RoomEvent::Left).chain(joined.cloned().map(RoomEvent::Joined)).collect();
-        }
+        None
     }
+}
 
+/// The events that one reader has not consumed yet.
+#[derive(Debug, Default)]
+pub(super) struct EventQueue {
+    /// The reader's view of the members, based on the events it has consumed so far.
+    read: Members,
+    events: VecDeque<RoomEvent>,
+}
+
+impl EventQueue {
     /// Removes and returns the next event, along with a flag that is `true` if the member is new to
     /// the reader.
     pub(super) fn pop(&mut self) -> Option<(RoomEvent, bool)> {
@@ -59,14 +109,29 @@ impl Roster {
         Some((event, former.is_none()))
     }
 
-    pub(super) fn pop_joined(&mut self) -> Option<RoomMember> {
+    pub(super) fn pop_joined(&mut self, members: &Members) -> Option<RoomMember> {
         loop {
             if let (RoomEvent::Joined(member), true) = self.pop()?
-                && let Some(present) = self.members.get(&member.id)
+                && let Some(present) = members.get(&member.id)
             {
                 return Some(present.clone());
             }
         }
+    }
+
+    fn push(&mut self, event: RoomEvent, members: &Members) {
+        self.events.push_back(event);
+        if self.events.len() > MAX_EVENTS {
+            self.merge(members);
+        }
+    }
+
+    /// Replaces the events with the difference between the reader's view and `members`.
+    fn merge(&mut self, members: &Members) {
+        let left = self.read.values().filter(|member| !members.contains_key(&member.id));
+        let joined = members.values().filter(|member| self.read.get(&member.id) != Some(*member));
+        self.events =
+            left.cloned().map(RoomEvent::Left).chain(joined.cloned().map(RoomEvent::Joined)).collect();
     }
 }
 
@@ -89,17 +154,19 @@ mod tests {
             }))
         };
         let mut roster = Roster::default();
+        let (changed, _changes) = mpsc::channel(1);
+        let queue = roster.subscribe(changed);
         roster.apply(joined(gone));
-        let first = roster.pop_joined().unwrap();
+        let first = queue.lock().pop_joined(&roster.members).unwrap();
         roster.apply(RoomNews::Left(gone));
         roster.apply(joined(new));
         for _ in 0..MAX_EVENTS {
             roster.apply(joined(restless));
             roster.apply(RoomNews::Left(restless));
         }
-        assert!(roster.events.len() <= MAX_EVENTS);
-        assert_eq!(roster.pop().unwrap().0, RoomEvent::Left(first));
-        assert_eq!(roster.pop_joined().unwrap().id, new);
-        assert_eq!(roster.pop_joined(), None);
+        assert!(queue.lock().events.len() <= MAX_EVENTS);
+        assert_eq!(queue.lock().pop().unwrap().0, RoomEvent::Left(first));
+        assert_eq!(queue.lock().pop_joined(&roster.members).unwrap().id, new);
+        assert_eq!(queue.lock().pop_joined(&roster.members), None);
     }
 }
