@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use meetpoint::{Builder, Connection, LINGER_EXPIRED, Node, Protocol};
+use meetpoint::{Builder, Connection, LINGER_EXPIRED, Node};
 use meetpoint_io::time::timeout;
 
 use crate::backlog::Backlog;
@@ -13,6 +13,7 @@ use crate::byte_stream::ByteStream;
 use crate::exit::{self, Owner};
 use crate::failure::{Failure, Kind};
 use crate::listener::Listener;
+use crate::protocols::{Protocols, SharedProtocol};
 use crate::settings;
 
 /// A node with its own protocol, or with another one ([`Node::protocol`]). Cheap to clone.
@@ -20,7 +21,8 @@ use crate::settings;
 pub struct Endpoint {
     /// The node.
     pub node: Arc<Node>,
-    protocol: Option<Protocol>,
+    protocol: Option<Arc<SharedProtocol>>,
+    protocols: Arc<Protocols>,
     pub(crate) backlog: Backlog,
     exit_registration: Arc<Once>,
 }
@@ -32,6 +34,7 @@ impl Endpoint {
         Self {
             node: Arc::new(node),
             protocol: None,
+            protocols: Arc::default(),
             backlog: Backlog::default(),
             exit_registration: Arc::new(Once::new()),
         }
@@ -54,12 +57,16 @@ impl Endpoint {
         Ok(endpoint)
     }
 
-    /// The endpoint of another protocol of the same node. The node accepts that protocol as long as a clone of the result is held.
+    /// Returns the endpoint of another protocol, which the node accepts as long as any endpoint for
+    /// it exists.
+    ///
+    /// Repeated calls share one registration, because a program in a garbage-collected language
+    /// cannot know when its previous endpoint is dropped.
     ///
     /// # Errors
     /// [`Kind::Argument`](crate::Kind::Argument)
     pub fn protocol(&self, name: &str) -> Result<Self, Failure> {
-        Ok(Self { protocol: Some(self.node.protocol(name)?), ..self.clone() })
+        Ok(Self { protocol: Some(self.protocols.get(&self.node, name)?), ..self.clone() })
     }
 
     /// Connects to a peer that is present, or waits for it first.

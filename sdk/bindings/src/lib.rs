@@ -23,6 +23,7 @@ mod failure;
 mod listener;
 #[cfg(not(target_family = "wasm"))]
 mod log;
+mod protocols;
 mod room;
 #[cfg_attr(target_family = "wasm", path = "runtime/web.rs")]
 mod runtime;
@@ -35,7 +36,7 @@ pub use endpoint::Endpoint;
 pub use exit::leave_all;
 pub use failure::{Failure, Kind};
 pub use listener::Listener;
-pub use room::Room;
+pub use room::{Room, RoomEvents};
 pub use runtime::runtime;
 pub use settings::{builder, new_key};
 pub use streams::{Receiver, SendHalf, Sender};

@@ -1,50 +1,106 @@
 //! A room handle that can be shared between threads or tasks.
 //!
-//! One caller can list the members or leave the room while another is waiting for events.
+//! One caller can list the members or leave the room while another is waiting for events. Readers
+//! that take turns share a position in the events. A reader that overlaps with a loop gets its own
+//! subscription, so that neither of them misses an event.
 
-use std::future::poll_fn;
-use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use meetpoint::{RoomError, RoomEvent, RoomMember};
 use tokio_util::sync::CancellationToken;
 
 use crate::failure::{Failure, Kind};
 
+type Subscription = Arc<tokio::sync::Mutex<meetpoint::RoomEvents>>;
+
 /// A room that this node is in. Dropping it leaves the room.
 #[derive(Debug)]
 pub struct Room {
-    entered: Mutex<Option<meetpoint::Room>>,
-    /// Serialises the readers, because the room wakes only the last one.
-    turn: tokio::sync::Mutex<()>,
+    entered: Mutex<Option<Entered>>,
     left: CancellationToken,
+}
+
+#[derive(Debug)]
+struct Entered {
+    room: meetpoint::Room,
+    /// The position of the readers that take turns.
+    shared: Subscription,
+    /// Whether a loop is reading from `shared`.
+    is_in_loop: bool,
+    /// The position of single calls, once one of them has overlapped with a loop.
+    calls: Option<Subscription>,
 }
 
 impl Room {
     /// Wraps a room of the SDK.
     #[must_use]
     pub fn new(room: meetpoint::Room) -> Self {
-        Self {
-            entered: Mutex::new(Some(room)),
-            turn: tokio::sync::Mutex::new(()),
-            left: CancellationToken::new(),
-        }
+        let entered = Entered { shared: subscribe(&room), room, is_in_loop: false, calls: None };
+        Self { entered: Mutex::new(Some(entered)), left: CancellationToken::new() }
     }
 
     /// The other members at present.
     #[must_use]
     pub fn members(&self) -> Vec<RoomMember> {
-        self.entered().as_ref().map(meetpoint::Room::members).unwrap_or_default()
+        self.entered().as_ref().map(|entered| entered.room.members()).unwrap_or_default()
     }
 
-    /// The next event: whether a member is in the room now, and that member. Cancelling loses nothing.
+    /// Starts a loop over the events. Drop the result when the loop exits.
+    ///
+    /// If there is no other reader, the loop continues where the previous one stopped. Otherwise,
+    /// it starts with a join for each current member.
+    #[must_use]
+    pub fn events(self: &Arc<Self>) -> RoomEvents {
+        let subscription = self.entered().as_mut().map(|entered| {
+            if Arc::strong_count(&entered.shared) > 1 {
+                return subscribe(&entered.room);
+            }
+            entered.is_in_loop = true;
+            Arc::clone(&entered.shared)
+        });
+        RoomEvents { room: Arc::clone(self), subscription }
+    }
+
+    /// Waits for the next event, and returns whether the member is now in the room. This is cancel
+    /// safe.
     ///
     /// # Errors
-    /// [`Kind::Refused`] if the node may not stay, [`Kind::NodeEnded`] if it has left the room or has ended.
+    /// [`Kind::Refused`] if the node may not stay, or [`Kind::NodeEnded`] if it has left the room
+    /// or has shut down.
     pub async fn next(&self) -> Result<(bool, RoomMember), Failure> {
+        self.next_from(self.subscription_for_calls()).await
+    }
+
+    /// See [`meetpoint::Room::next_joined`]. This is cancel safe.
+    ///
+    /// # Errors
+    /// As [`Room::next`].
+    pub async fn next_joined(&self) -> Result<RoomMember, Failure> {
+        let subscription = self.subscription_for_calls().ok_or_else(has_left)?;
+        self.until_left(async { subscription.lock().await.next_joined().await }).await
+    }
+
+    /// Leaves the room, and ends the calls that wait.
+    pub fn leave(&self) {
+        self.left.cancel();
+        *self.entered() = None;
+    }
+
+    fn subscription_for_calls(&self) -> Option<Subscription> {
+        let mut entered = self.entered();
+        let Entered { room, shared, is_in_loop, calls } = entered.as_mut()?;
+
+        if *is_in_loop && calls.is_none() {
+            *calls = Some(subscribe(room));
+        }
+        Some(Arc::clone(calls.as_ref().unwrap_or(shared)))
+    }
+
+    async fn next_from(&self, subscription: Option<Subscription>) -> Result<(bool, RoomMember), Failure> {
+        let subscription = subscription.ok_or_else(has_left)?;
+
         loop {
-            match self.read(|room, cx| pin!(room.next()).poll(cx)).await? {
+            match self.until_left(async { subscription.lock().await.next().await }).await? {
                 RoomEvent::Joined(member) => return Ok((true, member)),
                 RoomEvent::Left(member) => return Ok((false, member)),
                 _ => {}
@@ -52,38 +108,52 @@ impl Room {
         }
     }
 
-    /// See [`meetpoint::Room::next_joined`]. Cancelling loses no member.
-    ///
-    /// # Errors
-    /// As [`Room::next`].
-    pub async fn next_joined(&self) -> Result<RoomMember, Failure> {
-        self.read(|room, cx| pin!(room.next_joined()).poll(cx)).await
-    }
-
-    /// Leaves the room, and ends the calls that wait.
-    pub fn leave(&self) {
-        *self.entered() = None;
-        self.left.cancel();
-    }
-
-    /// Locks the room only for each poll. The room's channel keeps the waker when the polled future is dropped.
-    async fn read<T>(
-        &self,
-        poll: impl Fn(&mut meetpoint::Room, &mut Context<'_>) -> Poll<Result<T, RoomError>>,
-    ) -> Result<T, Failure> {
-        let _turn = self.turn.lock().await;
-        let next = poll_fn(|cx| self.entered().as_mut().map_or(Poll::Pending, |room| poll(room, cx)));
-        match self.left.run_until_cancelled(next).await {
-            Some(outcome) => Ok(outcome?),
-            None => Err(Failure::new(
-                Kind::NodeEnded,
-                "this node has left the room; enter the room \
-                again to get a new handle",
-            )),
+    async fn until_left<T>(&self, read: impl Future<Output = Result<T, RoomError>>) -> Result<T, Failure> {
+        tokio::select! {
+            biased;
+            () = self.left.cancelled() => Err(has_left()),
+            outcome = read => Ok(outcome?),
         }
     }
 
-    fn entered(&self) -> MutexGuard<'_, Option<meetpoint::Room>> {
+    fn entered(&self) -> MutexGuard<'_, Option<Entered>> {
         self.entered.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// One loop over the events of a [`Room`].
+#[derive(Debug)]
+pub struct RoomEvents {
+    room: Arc<Room>,
+    /// `None` if the node had left the room before the loop started.
+    subscription: Option<Subscription>,
+}
+
+impl RoomEvents {
+    /// Waits for the next event of this loop. This is cancel safe.
+    ///
+    /// # Errors
+    /// As [`Room::next`].
+    pub async fn next(&self) -> Result<(bool, RoomMember), Failure> {
+        self.room.next_from(self.subscription.clone()).await
+    }
+}
+
+impl Drop for RoomEvents {
+    fn drop(&mut self) {
+        if let Some(entered) = self.room.entered().as_mut()
+            && let Some(subscription) = self.subscription.take()
+            && Arc::ptr_eq(&subscription, &entered.shared)
+        {
+            entered.is_in_loop = false;
+        }
+    }
+}
+
+fn subscribe(room: &meetpoint::Room) -> Subscription {
+    Arc::new(tokio::sync::Mutex::new(room.events()))
+}
+
+fn has_left() -> Failure {
+    Failure::new(Kind::NodeEnded, "this node has left the room; enter the room again to get a new handle")
 }

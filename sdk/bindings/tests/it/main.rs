@@ -1,4 +1,6 @@
-//! The settings of a node, as other languages give them.
+//! Tests of the settings and the shared handles.
+
+mod handles;
 
 use meetpoint_bindings::builder;
 
@@ -17,6 +19,7 @@ fn settings_are_parsed_and_checked() {
         ("start_timeout", "NaN", "start_timeout: expected a duration in seconds, between 0 and one year"),
         ("insecure_http", "yes", "insecure_http: provided string was not `true` or `false`"),
         ("listen", "echo", ""),
+        ("port_mapping", "false", ""),
         ("protocol", "chat/1", ""),
         ("max_peers", "1000", ""),
         ("max_peers", "-1", "max_peers: invalid digit found in string"),
