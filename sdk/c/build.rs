@@ -1,7 +1,8 @@
-//! Gives the shared library a name, so that programs do not record the path they were linked with.
+//! Sets the linker options of the shared library.
 //!
-//! The name has no version number. The ABI only ever grows, and applications ship the library as
-//! the single file that Cargo builds. An incompatible library would need a different name.
+//! The library needs a name, so that programs do not record the path they were linked with. The
+//! name has no version number, because the ABI only ever grows, and applications ship the single
+//! file that Cargo builds. An incompatible library would need a different name.
 
 use std::env;
 
@@ -12,6 +13,14 @@ fn main() {
         println!("cargo::rustc-link-arg-cdylib=-Wl,-install_name,@rpath/libmeetpoint.dylib");
     } else if target_is("FAMILY", "unix") {
         println!("cargo::rustc-link-arg-cdylib=-Wl,-soname,libmeetpoint.so");
+        // The library's threads run until the process exits, so `dlclose` must not unmap it.
+        println!("cargo::rustc-link-arg-cdylib=-Wl,-z,nodelete");
+    }
+
+    // This function takes the loader's lock, which a plugin holds in its constructors and
+    // destructors while it waits for our threads. Without it, Rust falls back to pthread keys.
+    if target_is("OS", "linux") && target_is("ENV", "gnu") {
+        println!("cargo::rustc-link-arg-cdylib=-Wl,--wrap=__cxa_thread_atexit_impl");
     }
 }
 

@@ -13,11 +13,11 @@
  *
  * Handles can be freed in any order. A stream keeps its connection open. When a node is freed,
  * its connections finish sending any data that was already written, and then close. However, a
- * `meetpoint_stream` or an open `meetpoint_listener` keeps its node running.
+ * `meetpoint_stream`, an open listener or an unfinished attempt keeps its node running.
  *
- * The library copies its arguments and does not retain pointers, except for the callback and
- * context given to meetpoint_node_start_with_pass(). It may overwrite the whole of an output
- * buffer. A returned string is owned by its handle, and is valid until the handle is freed.
+ * The library copies its arguments and does not retain pointers, except for callbacks and
+ * contexts. It may overwrite the whole of an output buffer. A returned string is owned by its
+ * handle, and is valid until the handle is freed.
  *
  * THREAD SAFETY
  *
@@ -25,13 +25,24 @@
  * concurrently. However, the `_free` function must be the last call on a handle. Operations on
  * one direction of a stream run one at a time, in the order in which they were called.
  *
- * After fork(), the child can only use the library if the parent had not used it before the
- * fork.
- *
  * BLOCKING
  *
  * Functions that are documented to block suspend the calling thread until they complete. Use
- * meetpoint_set_timeout() to limit how long they wait. */
+ * meetpoint_set_timeout() to limit how long they wait, or meetpoint_poller_add() to make a handle
+ * non-blocking.
+ *
+ * PROCESSES AND SIGNALS
+ *
+ * You can call the library from static and thread-local constructors and destructors, and from
+ * atexit() handlers, but not from a signal handler or from DllMain(). It remains loaded after
+ * dlclose().
+ *
+ * The library installs no signal handlers, and its sockets never raise SIGPIPE in your threads.
+ * Signals do not interrupt a call, and pthread_cancel() takes effect after the call has returned.
+ *
+ * If you call fork() after starting a node or creating a poller, the child cannot use the library:
+ * calls return MEETPOINT_START, and freeing a handle has no effect. The parent is not affected.
+ * All descriptors are closed on exec(). */
 #ifndef MEETPOINT_H
 #define MEETPOINT_H
 
@@ -67,7 +78,9 @@ typedef enum meetpoint_status {
     /* An internal error occurred, which indicates a bug in the library. */
     MEETPOINT_INTERNAL = 11,
     /* The timeout set by meetpoint_set_timeout(), or that of meetpoint_node_dial(), expired. */
-    MEETPOINT_TIMEOUT = 12
+    MEETPOINT_TIMEOUT = 12,
+    /* A non-blocking handle is not ready. Repeat the call when its poller reports it. */
+    MEETPOINT_WOULD_BLOCK = 13
 } meetpoint_status;
 
 /* Why a connection or a stream closed. Future versions may add values. */
@@ -115,6 +128,10 @@ typedef struct meetpoint_recv meetpoint_recv;
 typedef struct meetpoint_room meetpoint_room;
 typedef struct meetpoint_member meetpoint_member;
 typedef struct meetpoint_members meetpoint_members;
+typedef struct meetpoint_events meetpoint_events;
+typedef struct meetpoint_event meetpoint_event;
+typedef struct meetpoint_poller meetpoint_poller;
+typedef struct meetpoint_attempt meetpoint_attempt;
 
 /* Returns the message of the last error on this thread. The result is never NULL, and is valid
  * until the next error on this thread. */
@@ -165,10 +182,12 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  * other settings are:
  *
  * - Server: `server` (a URL), `seed` (NAME@HOST:PORT), `cluster`, `fingerprint`, `proxy`
+ * - Certificates in PEM format to trust instead of those of the system: `root_certificates`
  * - Identity: `key`, `key_file`, `membership`
  * - Description: `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE)
  * - Network: `node_addr` (IP:PORT), `udp_addr` (IP:PORT), `network_type`, `expect_network`
- * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`, `queue_connections`
+ * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`, `queue_connections`,
+ *   `port_mapping`
  * - Durations in seconds: `start_timeout`, `give_up_after`, `path_loss_timeout`, `linger`,
  *   `datagram_max_age`, `detours`
  * - Unread data in bytes: `receive_budget` (1 GiB by default), `receive_budget_per_peer` (768 MiB)
@@ -196,8 +215,8 @@ typedef int (*meetpoint_fetch_pass)(void *context, const char *node_id, char *pa
  * that the current pass does not grant.
  *
  * `context` must remain valid until this function fails, or until the node and all of its
- * protocols, listeners and `meetpoint_stream` handles have been freed. In both cases, the library
- * first waits for any running call of `fetch` to return. */
+ * protocols, listeners, attempts and `meetpoint_stream` handles have been freed. In both cases, the
+ * library first waits for any running call of `fetch` to return. */
 meetpoint_status meetpoint_node_start_with_pass(const char *const settings[], meetpoint_fetch_pass fetch, void *context,
                                                 meetpoint_node **node);
 
@@ -212,7 +231,8 @@ meetpoint_status meetpoint_new_key(char *buffer, size_t size);
  * version, as in "chat/1".
  *
  * The returned handle is used like a node. The node accepts connections for the protocol until
- * the handle is freed. */
+ * the handle is freed. Handles for the same name share one registration, which lasts until all of
+ * them are freed. */
 meetpoint_status meetpoint_node_protocol(const meetpoint_node *node, const char *name, meetpoint_node **protocol);
 
 /* Returns the node's ID, which is its public key as a string. Returns NULL if `node` is NULL. */
@@ -253,13 +273,23 @@ meetpoint_status meetpoint_node_resume(const meetpoint_node *node);
  * limit the wait), and then closes all connections and notifies the server. Calls that are blocked
  * on this node in other threads return an error.
  *
- * Except on Windows, exit() does this automatically for every node that is still running. */
+ * Except on Windows, exit() does this automatically for every node that is still running after
+ * your destructors and atexit() handlers. */
 meetpoint_status meetpoint_node_leave(const meetpoint_node *node);
 
 /* Checks whether all stream data was delivered. Returns MEETPOINT_CONNECTION if any connection
  * closed before the peer had acknowledged all of its streams. The error message contains one
  * line for each such connection. */
 meetpoint_status meetpoint_node_check_delivery(const meetpoint_node *node);
+
+/* Returns a snapshot of the online peers that this node can see. Only their IDs and names are
+ * set. Read the list with meetpoint_members_get(). */
+meetpoint_status meetpoint_node_peers(const meetpoint_node *node, meetpoint_members **peers);
+
+/* Describes how this node reaches a peer, or why it cannot. The text has several lines, and is
+ * meant for people. Free it with meetpoint_text_free(). */
+meetpoint_status meetpoint_node_explain(const meetpoint_node *node, const char *peer, const char **text);
+void meetpoint_text_free(const char *text);
 
 #define MEETPOINT_LIMIT_NAME_SIZE 64
 
@@ -342,7 +372,8 @@ meetpoint_status meetpoint_node_room(const meetpoint_node *node, const char *nam
                                      meetpoint_room **room);
 
 /* Blocks until the next room event. The existing members are reported first, followed by all
- * changes in order.
+ * changes in order. Each event is returned once, so use meetpoint_room_events() if several parts of
+ * your program need all of them.
  *
  * Sets `*joined` to 1 if the member is in the room or its details have changed, and to 0 if it
  * has left. Returns MEETPOINT_REFUSED if this node is no longer allowed in the room, and
@@ -379,6 +410,44 @@ const char *meetpoint_member_tag(const meetpoint_member *member, size_t index);
 const char *meetpoint_member_metadata(const meetpoint_member *member, const char *key);
 void meetpoint_member_free(meetpoint_member *member);
 
+/* ---- Events ---- */
+
+/* Subscribes to a node's events. Each subscription is independent, and starts with events that
+ * describe the current state. These are the main kinds and their fields:
+ *
+ *     Joined          id, cluster, server, again
+ *     Classified      class, reachability, public_address, relayed
+ *     PeerJoined      peer.id, peer.name, peer.class, peer.relayed
+ *     PeerLeft        id
+ *     PeerRemoved     id
+ *     Disconnected    code, hint, retry_in (in seconds)
+ *     Rejected        code, hint
+ *     GivenUp         reason
+ *     TaskFailed      task, reason
+ *     Left
+ *     Missed          count (of the events that were dropped because more than 256 were unread)
+ *
+ * Ignore any kind that you do not know. */
+meetpoint_status meetpoint_node_events(const meetpoint_node *node, meetpoint_events **events);
+
+/* Subscribes to a room's events, of the kinds "MemberJoined" and "MemberLeft". Each subscription
+ * is independent, and starts with the current members. */
+meetpoint_status meetpoint_room_events(const meetpoint_room *room, meetpoint_events **events);
+
+/* Blocks until the next event. Returns MEETPOINT_NODE_ENDED after the last event of a node. For a
+ * room, it fails like meetpoint_room_next(). */
+meetpoint_status meetpoint_events_next(const meetpoint_events *events, meetpoint_event **event);
+void meetpoint_events_free(meetpoint_events *events);
+
+/* Accessors for an event. Each returns NULL if the value is not set or `event` is NULL. Numbers
+ * and Booleans are returned as strings, such as "2.5" and "true".
+ *
+ * Room events and "PeerJoined" have a member. The event owns it, so do not free it. */
+const char *meetpoint_event_kind(const meetpoint_event *event);
+const char *meetpoint_event_field(const meetpoint_event *event, const char *name);
+const meetpoint_member *meetpoint_event_member(const meetpoint_event *event);
+void meetpoint_event_free(meetpoint_event *event);
+
 /* ---- Connections ---- */
 
 typedef struct meetpoint_path {
@@ -387,6 +456,17 @@ typedef struct meetpoint_path {
     uint64_t rtt_us;     /* round-trip time */
     uint64_t elapsed_us; /* time from the connect call to the first verified packet */
 } meetpoint_path;
+
+typedef struct meetpoint_stats {
+    uint64_t rtt_us;            /* estimated round-trip time */
+    uint64_t sent_packets;
+    uint64_t lost_packets;
+    uint64_t sent_bytes;        /* including QUIC headers */
+    uint64_t received_bytes;    /* including QUIC headers */
+    uint64_t dropped_datagrams; /* outgoing datagrams that expired or did not fit in the queue */
+    char relay_limit[64];       /* the server flag that is limiting the relay's rate, or "" */
+    uint64_t reserved[8];
+} meetpoint_stats;
 
 /* Returns the peer's ID, which is the public key that it authenticated with. Use the ID rather
  * than the name for authorization. Returns NULL if `connection` is NULL. */
@@ -402,8 +482,18 @@ const char *meetpoint_connection_peer_name(const meetpoint_connection *connectio
 const char *meetpoint_connection_peer_owner(const meetpoint_connection *connection);
 const char *meetpoint_connection_peer_tag(const meetpoint_connection *connection, size_t index);
 
+/* Returns the peer's `capability` setting at the zero-based `index`, or NULL if there is none. */
+const char *meetpoint_connection_peer_capability(const meetpoint_connection *connection, size_t index);
+
 /* Gets the connection's current path. The path can change without interrupting streams. */
 meetpoint_status meetpoint_connection_path(const meetpoint_connection *connection, meetpoint_path *path);
+
+/* The first call returns the current path, and each later one blocks until it changes. Returns
+ * MEETPOINT_CONNECTION once the connection has closed. */
+meetpoint_status meetpoint_connection_next_path(const meetpoint_connection *connection, meetpoint_path *path);
+
+/* Gets the connection's statistics since it was opened. */
+meetpoint_status meetpoint_connection_stats(const meetpoint_connection *connection, meetpoint_stats *stats);
 
 /* Opens a bidirectional stream. The peer does not see the stream until you send data on it.
  * Blocks if the limit on concurrent streams has been reached. */
@@ -478,6 +568,73 @@ meetpoint_status meetpoint_recv_stop(const meetpoint_recv *recv, uint32_t code);
 
 /* Frees the handle, and stops the stream if it is still open. */
 void meetpoint_recv_free(meetpoint_recv *recv);
+
+/* ---- Event loops ---- */
+
+#ifdef _WIN32
+typedef uintptr_t meetpoint_fd; /* a SOCKET */
+#else
+typedef int meetpoint_fd;
+#endif
+
+/* Creates a poller, which reports the non-blocking handles that are ready. */
+meetpoint_status meetpoint_poller_new(meetpoint_poller **poller);
+
+/* Returns a descriptor that becomes readable when a handle is ready, or -1 if `poller` is NULL.
+ * Wait for it with any event loop, level-triggered or edge-triggered. Do not read or close it. */
+meetpoint_fd meetpoint_poller_fd(const meetpoint_poller *poller);
+
+/* Makes a handle non-blocking until it is freed. It can be a node, attempt, listener, stream,
+ * connection, send, recv, room or events handle. Handles that it creates must be added separately.
+ *
+ * Instead of blocking, calls on the handle return MEETPOINT_WOULD_BLOCK. The poller reports
+ * `context` once now, and then whenever such a call should be repeated. It is not reported for
+ * data that you have left unread, so keep calling until you get MEETPOINT_WOULD_BLOCK. To continue
+ * later instead, or to change its poller or context, add the handle again.
+ *
+ * - A write copies all of its data, or returns MEETPOINT_WOULD_BLOCK and takes none. It would block
+ *   while part of the previous write is still queued. To check for that, write 0 bytes. If queued
+ *   data cannot be sent, the next write returns the error.
+ * - Shutting down or finishing a stream returns immediately, and takes effect after queued data.
+ * - Freeing a handle does not wait for the network. It only waits for a running pass callback.
+ * - Connecting, dialing and entering a room still block. Use the `_begin_` functions for those. */
+meetpoint_status meetpoint_poller_add(const meetpoint_poller *poller, const void *handle, void *context);
+
+/* Gets the context of the next ready handle. When the descriptor is readable, call this until it
+ * returns MEETPOINT_WOULD_BLOCK. Each handle is reported at most once in such a round, and never
+ * after it has been freed. Occasionally, a reported handle is not ready after all. */
+meetpoint_status meetpoint_poller_next(const meetpoint_poller *poller, void **context);
+
+/* Frees the poller and closes its descriptor. Its handles remain non-blocking. */
+void meetpoint_poller_free(meetpoint_poller *poller);
+
+/* These start a node, connect, dial or enter a room in the background, and return immediately.
+ * The timeout that this thread has set with meetpoint_set_timeout() applies to the attempt.
+ *
+ * `fetch` is NULL unless the node uses passes. If `when_present` is not 0, the attempt waits for
+ * an offline peer to join. */
+meetpoint_status meetpoint_node_begin_start(const char *const settings[], meetpoint_fetch_pass fetch, void *context,
+                                            meetpoint_attempt **attempt);
+meetpoint_status meetpoint_node_begin_connect(const meetpoint_node *node, const char *peer, int when_present,
+                                              meetpoint_attempt **attempt);
+meetpoint_status meetpoint_node_begin_dial(const meetpoint_node *node, const char *peer, const char *service,
+                                           int when_present, meetpoint_attempt **attempt);
+meetpoint_status meetpoint_node_begin_room(const meetpoint_node *node, const char *name, const char *const metadata[],
+                                           meetpoint_attempt **attempt);
+
+/* The handle that an attempt has created, which you must free. The other pointers are NULL. */
+typedef struct meetpoint_outcome {
+    meetpoint_node *node;
+    meetpoint_connection *connection;
+    meetpoint_stream *stream;
+    meetpoint_room *room;
+} meetpoint_outcome;
+
+/* Blocks until the attempt completes, and returns its outcome or its error exactly once. */
+meetpoint_status meetpoint_attempt_finish(const meetpoint_attempt *attempt, meetpoint_outcome *outcome);
+
+/* Frees the handle, and cancels the attempt unless you have received its outcome. */
+void meetpoint_attempt_free(meetpoint_attempt *attempt);
 
 #ifdef __cplusplus
 }

@@ -14,11 +14,13 @@ static NAMES: LazyLock<Vec<CString>> =
 
 /// `meetpoint_close_reason`, which is 0 or a one-based position in [`CLOSE_REASONS`]. It is not a
 /// Rust enum, because C can pass any number.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 #[repr(transparent)]
 pub(crate) struct ReasonNumber(c_int);
 
 impl ReasonNumber {
+    pub(crate) const NONE: Self = Self(0);
+
     pub(crate) fn of(reason: Option<&CloseReason>) -> Self {
         let name = reason.map(CloseReason::as_str);
         let found = CLOSE_REASONS.iter().zip(1..).find(|(known, _)| Some(known.as_str()) == name);

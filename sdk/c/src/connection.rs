@@ -2,177 +2,209 @@
 
 use std::ffi::{CString, c_char};
 use std::ptr;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use meetpoint_bindings::{Failure, Receiver, Sender};
-use sdk::{CloseReason, PathKind};
+use meetpoint_bindings::{Failure, Receiver};
+use sdk::{CloseReason, ConnectionError, PathInfo, RecvStream, SendStream};
+use tokio::sync::{Mutex, watch};
 
+use crate::call::{enter, free, query};
 use crate::close_reason::ReasonNumber;
-use crate::error::{Status, c_text};
-use crate::ffi::{Buffer, Input, Out, Text, enter, free, given, handle, text_or_null};
-use crate::wait::wait;
-
-/// Room for an address of IPv6 with its scope and port, and the zero byte.
-const REMOTE_SIZE: usize = 64;
+use crate::error::{Error, Status, c_text};
+use crate::ffi::{Buffer, Input, Out, Text, given, text_or_null};
+use crate::pollable::{Pending, Pollable};
+use crate::streams::Sender;
 
 /// `meetpoint_connection`
 pub(crate) struct Connection {
-    connection: sdk::Connection,
+    pub(crate) connection: sdk::Connection,
     peer: CString,
     peer_name: CString,
     peer_owner: Option<CString>,
     peer_tags: Vec<CString>,
+    peer_capabilities: Vec<CString>,
     peer_close_message: OnceLock<CString>,
-}
-
-/// `meetpoint_path`
-#[repr(C)]
-pub(crate) struct Path {
-    kind: *const c_char,
-    remote: [c_char; REMOTE_SIZE],
-    rtt_us: u64,
-    elapsed_us: u64,
+    pub(crate) paths: Arc<Mutex<watch::Receiver<PathInfo>>>,
+    pub(crate) awaiting_path: Pending<PathInfo>,
+    opening_bi: Pending<(SendStream, RecvStream)>,
+    accepting_bi: Pending<(SendStream, RecvStream)>,
+    opening_uni: Pending<SendStream>,
+    accepting_uni: Pending<RecvStream>,
+    reading_datagram: Pending<Bytes>,
 }
 
 impl Connection {
     pub(crate) fn new(connection: sdk::Connection) -> Self {
-        let (peer, peer_name) = (c_text(connection.peer().to_string()), c_text(connection.peer_name()));
-        let peer_owner = connection.peer_owner().map(c_text);
-        let peer_tags = connection.peer_tags().iter().map(|tag| c_text(tag.as_str())).collect();
-        Self { connection, peer, peer_name, peer_owner, peer_tags, peer_close_message: OnceLock::new() }
+        let mut paths = connection.path();
+        paths.mark_changed();
+
+        Self {
+            peer: c_text(connection.peer().to_string()),
+            peer_name: c_text(connection.peer_name()),
+            peer_owner: connection.peer_owner().map(c_text),
+            peer_tags: connection.peer_tags().iter().map(|tag| c_text(tag.as_str())).collect(),
+            peer_capabilities: connection.peer_capabilities().iter().cloned().map(c_text).collect(),
+            peer_close_message: OnceLock::new(),
+            paths: Arc::new(Mutex::new(paths)),
+            awaiting_path: Pending::default(),
+            opening_bi: Pending::default(),
+            accepting_bi: Pending::default(),
+            opening_uni: Pending::default(),
+            accepting_uni: Pending::default(),
+            reading_datagram: Pending::default(),
+            connection,
+        }
+    }
+}
+
+impl Pollable<Connection> {
+    /// Like [`Pollable::run`], but adds the close reason to an error.
+    pub(crate) fn run_on<T, W>(
+        &self,
+        pending: &Pending<T>,
+        operation: impl FnOnce(sdk::Connection) -> W,
+    ) -> Result<T, Error>
+    where
+        T: Send + 'static,
+        W: Future<Output = Result<T, ConnectionError>> + Send + 'static,
+    {
+        let connection = self.connection.clone();
+        let operation = operation(connection.clone());
+        self.run(pending, async move { operation.await.map_err(|error| Failure::on(error, &connection)) })
     }
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_peer(connection: Option<&Connection>) -> *const c_char {
+extern "C" fn meetpoint_connection_peer(connection: Option<&Pollable<Connection>>) -> *const c_char {
     connection.map_or(ptr::null(), |connection| connection.peer.as_ptr())
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_peer_name(connection: Option<&Connection>) -> *const c_char {
+extern "C" fn meetpoint_connection_peer_name(connection: Option<&Pollable<Connection>>) -> *const c_char {
     connection.map_or(ptr::null(), |connection| connection.peer_name.as_ptr())
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_peer_owner(connection: Option<&Connection>) -> *const c_char {
+extern "C" fn meetpoint_connection_peer_owner(connection: Option<&Pollable<Connection>>) -> *const c_char {
     text_or_null(connection.and_then(|connection| connection.peer_owner.as_ref()))
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_peer_tag(connection: Option<&Connection>, index: usize) -> *const c_char {
+extern "C" fn meetpoint_connection_peer_tag(
+    connection: Option<&Pollable<Connection>>,
+    index: usize,
+) -> *const c_char {
     text_or_null(connection.and_then(|connection| connection.peer_tags.get(index)))
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_path(connection: Option<&Connection>, path: Out<'_, Path>) -> Status {
+extern "C" fn meetpoint_connection_peer_capability(
+    connection: Option<&Pollable<Connection>>,
+    index: usize,
+) -> *const c_char {
+    text_or_null(connection.and_then(|connection| connection.peer_capabilities.get(index)))
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_connection_open_bi(
+    connection: Option<&Pollable<Connection>>,
+    send: Out<'_, *mut Pollable<Sender>>,
+    recv: Out<'_, *mut Pollable<Receiver>>,
+) -> Status {
+    bi(connection, send, recv, |handle| {
+        handle.run_on(&handle.opening_bi, |connection| async move { connection.open_bi().await })
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_connection_accept_bi(
+    connection: Option<&Pollable<Connection>>,
+    send: Out<'_, *mut Pollable<Sender>>,
+    recv: Out<'_, *mut Pollable<Receiver>>,
+) -> Status {
+    bi(connection, send, recv, |handle| {
+        handle.run_on(&handle.accepting_bi, |connection| async move { connection.accept_bi().await })
+    })
+}
+
+fn bi(
+    connection: Option<&Pollable<Connection>>,
+    send: Out<'_, *mut Pollable<Sender>>,
+    recv: Out<'_, *mut Pollable<Receiver>>,
+    open: impl FnOnce(&Pollable<Connection>) -> Result<(SendStream, RecvStream), Error>,
+) -> Status {
     enter(|| {
-        let info = *given(connection, "connection")?.connection.path().borrow();
-        let kind = match info.kind {
-            PathKind::Relayed => c"relayed",
-            PathKind::Detour => c"detour",
-            _ => c"direct",
-        };
-        let mut remote = [0; REMOTE_SIZE];
-        // The last byte stays zero.
-        for (to, from) in remote[..REMOTE_SIZE - 1].iter_mut().zip(info.remote.to_string().bytes()) {
-            *to = c_char::from_ne_bytes([from]);
-        }
-        let micros = |time: std::time::Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        let (rtt_us, elapsed_us) = (micros(info.rtt), micros(info.elapsed));
-        given(path, "path")?.write(Path { kind: kind.as_ptr(), remote, rtt_us, elapsed_us });
+        let handle = given(connection, "connection")?;
+        let to_send = given(send, "send")?;
+        let to_recv = given(recv, "recv")?;
+
+        let (send, recv) = open(handle)?;
+        to_send.write(handle.child(Sender::new(send, &handle.connection)));
+        to_recv.write(handle.child(Receiver::new(recv, &handle.connection)));
         Ok(())
     })
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_open_bi(
-    connection: Option<&Connection>,
-    send: Out<'_, *mut Sender>,
-    recv: Out<'_, *mut Receiver>,
-) -> Status {
-    enter(|| bi(connection, send, recv, async |connection| connection.open_bi().await))
-}
-
-#[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_accept_bi(
-    connection: Option<&Connection>,
-    send: Out<'_, *mut Sender>,
-    recv: Out<'_, *mut Receiver>,
-) -> Status {
-    enter(|| bi(connection, send, recv, async |connection| connection.accept_bi().await))
-}
-
-/// Waits for an operation on a connection, and adds the close reason to its error.
-fn wait_on<T>(
-    connection: &sdk::Connection,
-    work: impl Future<Output = Result<T, sdk::ConnectionError>>,
-) -> Result<T, Failure> {
-    wait(work).map_err(|failure| Failure::on(failure, connection))
-}
-
-fn bi(
-    connection: Option<&Connection>,
-    send: Out<'_, *mut Sender>,
-    recv: Out<'_, *mut Receiver>,
-    open: impl AsyncFnOnce(&sdk::Connection) -> Result<(sdk::SendStream, sdk::RecvStream), sdk::ConnectionError>,
-) -> Result<(), Failure> {
-    let connection = &given(connection, "connection")?.connection;
-    let (to_send, to_recv) = (given(send, "send")?, given(recv, "recv")?);
-    let (send, recv) = wait_on(connection, open(connection))?;
-    to_send.write(handle(Sender::new(send, connection)));
-    to_recv.write(handle(Receiver::new(recv, connection)));
-    Ok(())
-}
-
-#[unsafe(no_mangle)]
 extern "C" fn meetpoint_connection_open_uni(
-    connection: Option<&Connection>,
-    send: Out<'_, *mut Sender>,
+    connection: Option<&Pollable<Connection>>,
+    send: Out<'_, *mut Pollable<Sender>>,
 ) -> Status {
     enter(|| {
-        let (connection, out) = (&given(connection, "connection")?.connection, given(send, "send")?);
-        out.write(handle(Sender::new(wait_on(connection, connection.open_uni())?, connection)));
+        let handle = given(connection, "connection")?;
+        let out = given(send, "send")?;
+
+        let send =
+            handle.run_on(&handle.opening_uni, |connection| async move { connection.open_uni().await })?;
+        out.write(handle.child(Sender::new(send, &handle.connection)));
         Ok(())
     })
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_connection_accept_uni(
-    connection: Option<&Connection>,
-    recv: Out<'_, *mut Receiver>,
+    connection: Option<&Pollable<Connection>>,
+    recv: Out<'_, *mut Pollable<Receiver>>,
 ) -> Status {
     enter(|| {
-        let (connection, out) = (&given(connection, "connection")?.connection, given(recv, "recv")?);
-        out.write(handle(Receiver::new(wait_on(connection, connection.accept_uni())?, connection)));
+        let handle = given(connection, "connection")?;
+        let out = given(recv, "recv")?;
+
+        let recv = handle
+            .run_on(&handle.accepting_uni, |connection| async move { connection.accept_uni().await })?;
+        out.write(handle.child(Receiver::new(recv, &handle.connection)));
         Ok(())
     })
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_connection_send_datagram(
-    connection: Option<&Connection>,
+    connection: Option<&Pollable<Connection>>,
     data: Input<'_>,
     length: usize,
 ) -> Status {
     enter(|| {
         let message = Bytes::copy_from_slice(data.read(length)?);
         let connection = &given(connection, "connection")?.connection;
-        connection.send_datagram(message).map_err(|error| Failure::on(error, connection))
+        connection.send_datagram(message).map_err(|error| Failure::on(error, connection).into())
     })
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_connection_read_datagram(
-    connection: Option<&Connection>,
+    connection: Option<&Pollable<Connection>>,
     buffer: Buffer<'_>,
     size: usize,
     length: Out<'_, usize>,
 ) -> Status {
     enter(|| {
-        let connection = &given(connection, "connection")?.connection;
-        let (buffer, length) = (buffer.clear(size)?, given(length, "length")?);
-        let message = wait_on(connection, connection.read_datagram())?;
+        let handle = given(connection, "connection")?;
+        let buffer = buffer.clear(size)?;
+        let length = given(length, "length")?;
+
+        let message = handle
+            .run_on(&handle.reading_datagram, |connection| async move { connection.read_datagram().await })?;
         let fits = message.len().min(size);
         buffer[..fits].copy_from_slice(&message[..fits]);
         length.write(message.len());
@@ -181,13 +213,13 @@ extern "C" fn meetpoint_connection_read_datagram(
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_max_datagram_size(connection: Option<&Connection>) -> usize {
-    connection.and_then(|connection| connection.connection.max_datagram_size()).unwrap_or(0)
+extern "C" fn meetpoint_connection_max_datagram_size(connection: Option<&Pollable<Connection>>) -> usize {
+    query(connection, |connection| connection.connection.max_datagram_size()).unwrap_or(0)
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_connection_close(
-    connection: Option<&Connection>,
+    connection: Option<&Pollable<Connection>>,
     code: u32,
     reason: Text<'_>,
 ) -> Status {
@@ -198,17 +230,18 @@ extern "C" fn meetpoint_connection_close(
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_close_reason(connection: Option<&Connection>) -> ReasonNumber {
-    ReasonNumber::of(connection.and_then(|connection| connection.connection.reason()).as_ref())
+extern "C" fn meetpoint_connection_close_reason(connection: Option<&Pollable<Connection>>) -> ReasonNumber {
+    ReasonNumber::of(query(connection, |connection| connection.connection.reason()).as_ref())
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_connection_peer_close(
-    connection: Option<&Connection>,
+    connection: Option<&Pollable<Connection>>,
     out: Out<'_, u64>,
 ) -> *const c_char {
+    let reason = query(connection, |connection| connection.connection.reason());
     let Some(connection) = connection else { return ptr::null() };
-    let Some(CloseReason::ClosedByPeer { code, message }) = connection.connection.reason() else {
+    let Some(CloseReason::ClosedByPeer { code, message }) = reason else {
         return ptr::null();
     };
 
@@ -219,6 +252,6 @@ extern "C" fn meetpoint_connection_peer_close(
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_connection_free(connection: Option<Box<Connection>>) {
+extern "C" fn meetpoint_connection_free(connection: Option<Box<Pollable<Connection>>>) {
     free(connection);
 }

@@ -3,9 +3,12 @@
 //! Every fallible function returns a status. The message and code of the most recent error are kept
 //! in thread-local storage.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
-use std::ffi::{CString, c_char, c_int};
+use std::ffi::{CStr, CString, c_char, c_int};
+use std::mem::ManuallyDrop;
 use std::ptr;
+use std::task::Poll;
 
 use meetpoint_bindings::{Failure, Kind};
 
@@ -41,6 +44,29 @@ pub(crate) enum Status {
     Internal = 11,
     /// See [`Kind::Timeout`].
     Timeout = 12,
+    /// See [`Error::WouldBlock`].
+    WouldBlock = 13,
+}
+
+/// Why a call did not succeed.
+pub(crate) enum Error {
+    /// A non-blocking handle is not ready. This is frequent, so it needs no allocation.
+    WouldBlock,
+    Failed(Failure),
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+/// Returns the result of a poll, or [`Error::WouldBlock`].
+pub(crate) fn ready<T>(poll: Poll<T>) -> Result<T, Error> {
+    match poll {
+        Poll::Ready(value) => Ok(value),
+        Poll::Pending => Err(Error::WouldBlock),
+    }
 }
 
 impl From<Kind> for Status {
@@ -63,31 +89,65 @@ impl From<Kind> for Status {
 }
 
 /// The details of a thread's last error.
-#[derive(Default)]
 struct Last {
-    text: CString,
+    text: Cow<'static, CStr>,
     code: Option<CString>,
     detail: Option<CString>,
     close_reason: ReasonNumber,
     is_transient: bool,
 }
 
+impl Last {
+    const fn new(text: &'static CStr) -> Self {
+        Self {
+            text: Cow::Borrowed(text),
+            code: None,
+            detail: None,
+            close_reason: ReasonNumber::NONE,
+            is_transient: false,
+        }
+    }
+
+    fn store(self) {
+        LAST.with_borrow_mut(|last| **last = self);
+    }
+}
+
+/// Frees the last error when its thread exits.
+struct Cleanup;
+
+impl Drop for Cleanup {
+    fn drop(&mut self) {
+        // Platforms that emulate thread-local storage may have destroyed it regardless.
+        let _ = LAST.try_with(|last| **last.borrow_mut() = Last::new(c""));
+    }
+}
+
 thread_local! {
-    static LAST: RefCell<Last> = RefCell::default();
+    /// This has no destructor, so that it remains usable in those of the application.
+    static LAST: RefCell<ManuallyDrop<Last>> = const { RefCell::new(ManuallyDrop::new(Last::new(c""))) };
+    static CLEANUP: Cleanup = const { Cleanup };
 }
 
 /// Keeps the error of a call for the calling thread.
-pub(crate) fn keep(failure: Failure) -> Status {
-    let code = failure.code.map(|code| c_text(code.as_str()));
-    let detail = failure.detail.as_deref().map(c_text);
-    let close_reason = ReasonNumber::of(failure.close_reason.as_ref());
-    LAST.set(Last {
-        text: c_text(failure.text),
-        code,
-        detail,
-        close_reason,
+pub(crate) fn keep(error: Error) -> Status {
+    let Error::Failed(failure) = error else {
+        let text = c"the call would block; repeat it when the poller reports the handle";
+        Last { is_transient: true, ..Last::new(text) }.store();
+        return Status::WouldBlock;
+    };
+
+    let last = Last {
+        text: c_text(failure.text).into(),
+        code: failure.code.map(|code| c_text(code.as_str())),
+        detail: failure.detail.as_deref().map(c_text),
+        close_reason: ReasonNumber::of(failure.close_reason.as_ref()),
         is_transient: failure.is_transient,
-    });
+    };
+    last.store();
+
+    // The first access registers the destructor. If that has already run, the message is leaked.
+    let _ = CLEANUP.try_with(|_| {});
     failure.kind.into()
 }
 

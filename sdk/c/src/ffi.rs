@@ -2,51 +2,15 @@
 //!
 //! All code that dereferences raw pointers is in this module.
 
-use std::ffi::{CStr, CString, c_char, c_int};
+use std::ffi::{CStr, CString, c_char};
 use std::marker::PhantomData;
 use std::mem::MaybeUninit;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Once;
 use std::{ptr, slice};
 
-use meetpoint_bindings::{Failure, Kind, runtime};
+use meetpoint_bindings::{Failure, Kind};
 
-use crate::error::{Status, keep};
-
-/// Lets the nodes that still run leave when the program exits. Windows ends their threads before it calls the handlers of a library.
-pub(crate) fn leave_at_exit() {
-    // SAFETY: this is the signature in the C standard, and any function may be registered.
-    unsafe extern "C" {
-        safe fn atexit(handler: extern "C" fn()) -> c_int;
-    }
-    extern "C" fn leave() {
-        meetpoint_bindings::leave_all();
-    }
-    static REGISTERED: Once = Once::new();
-    if cfg!(unix) {
-        REGISTERED.call_once(|| _ = atexit(leave));
-    }
-}
-
-/// Runs the body of an exported function, in the context of the runtime.
-pub(crate) fn enter(body: impl FnOnce() -> Result<(), Failure>) -> Status {
-    let body = || {
-        let _context = runtime()?.enter();
-        body()
-    };
-    // State that a panic leaves behind is protected by locks, or is not used again.
-    let done =
-        catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|panic| Err(Failure::panicked(panic.as_ref())));
-    done.map_or_else(keep, |()| Status::Ok)
-}
-
-/// Drops a handle.
-pub(crate) fn free<T>(handle: Option<Box<T>>) {
-    enter(|| {
-        drop(handle);
-        Ok(())
-    });
-}
+use crate::error::c_text;
+use crate::pollable::{Header, TAG};
 
 /// Unwraps a pointer argument; a null pointer is an error.
 pub(crate) fn given<T>(argument: Option<T>, name: &str) -> Result<T, Failure> {
@@ -82,16 +46,57 @@ impl<'a> Text<'a> {
     }
 }
 
+/// A string that the application owns, `char *`.
+#[repr(transparent)]
+pub(crate) struct OwnedText(*mut c_char);
+
+impl OwnedText {
+    pub(crate) fn new(text: String) -> Self {
+        Self(c_text(text).into_raw())
+    }
+}
+
+impl Drop for OwnedText {
+    fn drop(&mut self) {
+        if !self.0.is_null() {
+            // SAFETY: The pointer comes from `new`, and the header declares the string as `const`.
+            drop(unsafe { CString::from_raw(self.0) });
+        }
+    }
+}
+
+/// A handle of any type that can be added to a poller, `const void *`.
+#[repr(transparent)]
+pub(crate) struct AnyPollable<'a>(*const Header, PhantomData<&'a Header>);
+
+impl<'a> AnyPollable<'a> {
+    pub(crate) fn read(&self) -> Result<&'a Header, Failure> {
+        if self.0.is_null() {
+            return given(None, "handle");
+        }
+
+        // SAFETY: The header requires a handle, and every handle is larger than the tag.
+        if unsafe { self.0.cast::<u32>().read_unaligned() } != TAG {
+            let text = "this pointer cannot be added to a poller; pass a node, attempt, listener, stream, \
+                        connection, send, recv, room or events handle, and not its address";
+            return Err(Failure::new(Kind::Argument, text));
+        }
+
+        // SAFETY: The tag shows that this is a `Pollable`, which starts with its `Header`.
+        Ok(unsafe { &*self.0 })
+    }
+}
+
 /// Pairs of a name and a value, with a null pointer after the last one: `const char *const *`.
 #[repr(transparent)]
 pub(crate) struct Pairs<'a>(*const Text<'a>);
 
-impl<'a> Pairs<'a> {
+impl Pairs<'_> {
     pub(crate) fn is_null(&self) -> bool {
         self.0.is_null()
     }
 
-    pub(crate) fn read(&self) -> Result<Vec<(&'a str, &'a str)>, Failure> {
+    pub(crate) fn read(&self) -> Result<Vec<(String, String)>, Failure> {
         if self.0.is_null() {
             return given(None, "settings");
         }
@@ -105,7 +110,7 @@ impl<'a> Pairs<'a> {
             let name = name.read("setting name")?;
             // SAFETY: the entry before it is no null pointer, so there is this one.
             let value = unsafe { &*self.0.add(2 * pairs.len() + 1) };
-            pairs.push((name, value.read(name)?));
+            pairs.push((name.to_owned(), value.read(name)?.to_owned()));
         }
     }
 }

@@ -4,20 +4,29 @@
 //!
 //! Exported functions take `Option<&T>` and `Option<Box<T>>` arguments. These have the same ABI as
 //! C pointers and allow null checks without unsafe code. Fallible functions run inside
-//! [`ffi::enter`], which records errors for `meetpoint_error_text` and prevents panics from
+//! [`call::enter`], which records errors for `meetpoint_error_text` and prevents panics from
 //! unwinding into C.
 //!
-//! The API is blocking by design, and its only callback is the one that fetches passes (JWTs). An
-//! application that needs to wait on several operations at once should use multiple threads.
+//! Each operation is a future. A [`pollable::Pollable`] handle either blocks on it, or, once it has
+//! been added to a [`poller::Poller`], polls it once and has the poller report when to try again.
 
+mod attempt;
 mod byte_stream;
+mod call;
 mod close_reason;
 mod connection;
+mod diagnostics;
 mod error;
+mod events;
 mod ffi;
 mod listener;
+mod member;
 mod node;
 mod passes;
+mod pollable;
+mod poller;
+mod process;
 mod room;
 mod streams;
 mod wait;
+mod write_queue;

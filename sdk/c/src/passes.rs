@@ -9,8 +9,11 @@ use sdk::{Builder, NodeId};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
+use crate::call::enter_without_runtime;
 use crate::error::{Status, c_text};
-use crate::ffi::{Buffer, enter};
+use crate::ffi::Buffer;
+use crate::process;
+use crate::wait::block_on;
 
 /// The size of the buffer for a pass. It exceeds the longest pass, so the SDK refuses one that was cut off.
 const PASS_SIZE: usize = 16 * 1024;
@@ -28,6 +31,11 @@ unsafe impl Send for Callback {}
 
 impl Callback {
     fn call(&self, key: NodeId) -> Result<String, String> {
+        // The callback may depend on objects and libraries that have been destroyed.
+        if process::is_exiting() {
+            return Err("the process is exiting".to_owned());
+        }
+
         let key = c_text(key.to_string());
         // The last byte stays zero.
         let mut buffer = vec![0_u8; PASS_SIZE + 1];
@@ -47,15 +55,18 @@ impl Backend {
         Self(Arc::new(Mutex::new(Some(Callback { fetch, context }))))
     }
 
-    pub(crate) fn attach(&self, builder: Builder) -> Builder {
+    /// Returns a function that makes a builder fetch its passes from this backend.
+    pub(crate) fn attach(&self) -> impl FnOnce(Builder) -> Builder + use<> {
         let callback = Arc::clone(&self.0);
-        builder.pass(move |key| fetch(callback, key))
+        move |builder| builder.pass(move |key| fetch(callback, key))
     }
 }
 
 impl Drop for Backend {
     fn drop(&mut self) {
-        *self.0.blocking_lock() = None;
+        if let Ok(mut callback) = block_on(None, self.0.lock()) {
+            *callback = None;
+        }
     }
 }
 
@@ -68,13 +79,14 @@ async fn fetch(callback: Arc<Mutex<Option<Callback>>>, key: NodeId) -> Result<St
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_new_key(buffer: Buffer<'_>, size: usize) -> Status {
-    enter(|| {
+    enter_without_runtime(|| {
         let key = new_key()?;
         if size <= key.len() {
             return Err(Failure::new(
                 Kind::Argument,
                 "the buffer is too small; provide at least MEETPOINT_KEY_SIZE bytes",
-            ));
+            )
+            .into());
         }
         buffer.clear(size)?[..key.len()].copy_from_slice(key.as_bytes());
         Ok(())

@@ -1,67 +1,101 @@
 //! The C API for rooms, which are named groups in which nodes can discover each other.
 
-use std::collections::BTreeMap;
-use std::ffi::{CString, c_char, c_int};
+use std::ffi::c_int;
+use std::sync::Arc;
 
-use meetpoint_bindings::Room;
+use meetpoint_bindings::{Failure, RoomEvents};
 use sdk::RoomMember;
 
-use crate::error::{Status, c_text};
-use crate::ffi::{Out, Pairs, Text, enter, free, given, handle, text_or_null};
+use crate::attempt::{Attempt, Outcome, hand_out, within};
+use crate::call::{enter, free};
+use crate::error::Status;
+use crate::ffi::{Out, Pairs, Text, given, handle};
+use crate::member::{Member, Members};
 use crate::node::Node;
-use crate::wait::wait;
+use crate::pollable::{Pending, Pollable};
 
-/// `meetpoint_member`
-struct Member {
-    id: CString,
-    name: CString,
-    owner: Option<CString>,
-    tags: Vec<CString>,
-    metadata: BTreeMap<String, CString>,
+/// `meetpoint_room`
+pub(crate) struct Room {
+    room: Arc<meetpoint_bindings::Room>,
+    reading: Pending<(bool, RoomMember)>,
 }
 
-impl Member {
-    fn new(member: RoomMember) -> Self {
-        Self {
-            id: c_text(member.id.to_string()),
-            name: c_text(member.name),
-            owner: member.owner.map(c_text),
-            tags: member.tags.into_iter().map(c_text).collect(),
-            metadata: member.metadata.into_iter().map(|(key, value)| (key, c_text(value))).collect(),
-        }
+impl Room {
+    fn new(room: sdk::Room) -> Self {
+        Self { room: Arc::new(meetpoint_bindings::Room::new(room)), reading: Pending::default() }
+    }
+
+    /// Returns a subscription that starts with the current members.
+    pub(crate) fn subscribe(&self) -> RoomEvents {
+        // A loop that is alone would take over the position of `meetpoint_room_next`.
+        let _other_loop = self.room.events();
+        self.room.events()
     }
 }
 
-/// `meetpoint_members`
-struct Members(Vec<Member>);
+impl Drop for Room {
+    fn drop(&mut self) {
+        // Subscriptions and canceled tasks may still refer to the room.
+        self.room.leave();
+    }
+}
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_node_room(
-    node: Option<&Node>,
+    node: Option<&Pollable<Node>>,
     name: Text<'_>,
     metadata: Pairs<'_>,
-    room: Out<'_, *mut Room>,
+    room: Out<'_, *mut Pollable<Room>>,
 ) -> Status {
     enter(|| {
-        let node = &given(node, "node")?.endpoint.node;
-        let out = given(room, "room")?;
-        let pairs = if metadata.is_null() { Vec::new() } else { metadata.read()? };
-        let metadata = pairs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        out.write(handle(Room::new(wait(node.room_with(name.read("name")?, metadata))?)));
+        given(room, "room")?.write(begin_room(node, &name, &metadata)?.finish()?.room);
         Ok(())
     })
 }
 
 #[unsafe(no_mangle)]
+extern "C" fn meetpoint_node_begin_room(
+    node: Option<&Pollable<Node>>,
+    name: Text<'_>,
+    metadata: Pairs<'_>,
+    attempt: Out<'_, *mut Attempt>,
+) -> Status {
+    hand_out(attempt, || begin_room(node, &name, &metadata))
+}
+
+fn begin_room(
+    node: Option<&Pollable<Node>>,
+    name: &Text<'_>,
+    metadata: &Pairs<'_>,
+) -> Result<Attempt, Failure> {
+    let node = given(node, "node")?;
+    let name = name.read("name")?.to_owned();
+    let metadata = if metadata.is_null() { Vec::new() } else { metadata.read()? };
+    let keep_alive = node.keep_alive.clone();
+    let node = Arc::clone(&node.endpoint.node);
+
+    let work = move |limit| async move {
+        Ok(within(limit, node.room_with(&name, metadata.into_iter().collect())).await??)
+    };
+    Ok(Attempt::begin(keep_alive.downgrade(), work, move |room| Outcome {
+        room: handle(Pollable::new(Room::new(room), keep_alive.downgrade())),
+        ..Outcome::default()
+    }))
+}
+
+#[unsafe(no_mangle)]
 extern "C" fn meetpoint_room_next(
-    room: Option<&Room>,
+    room: Option<&Pollable<Room>>,
     joined: Out<'_, c_int>,
     member: Out<'_, *mut Member>,
 ) -> Status {
     enter(|| {
         let to_joined = given(joined, "joined")?;
         let to_member = given(member, "member")?;
-        let (joined, member) = wait(given(room, "room")?.next())?;
+        let room = given(room, "room")?;
+        let shared = Arc::clone(&room.room);
+
+        let (joined, member) = room.run(&room.reading, async move { shared.next().await })?;
         to_joined.write(c_int::from(joined));
         to_member.write(handle(Member::new(member)));
         Ok(())
@@ -69,69 +103,50 @@ extern "C" fn meetpoint_room_next(
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_room_next_joined(room: Option<&Room>, member: Out<'_, *mut Member>) -> Status {
+extern "C" fn meetpoint_room_next_joined(
+    room: Option<&Pollable<Room>>,
+    member: Out<'_, *mut Member>,
+) -> Status {
     enter(|| {
         let out = given(member, "member")?;
-        out.write(handle(Member::new(wait(given(room, "room")?.next_joined())?)));
-        Ok(())
+        let room = given(room, "room")?;
+
+        // The first result may be a departure that `meetpoint_room_next` was waiting for.
+        loop {
+            let shared = Arc::clone(&room.room);
+            let next = async move { Ok((true, shared.next_joined().await?)) };
+
+            if let (true, member) = room.run(&room.reading, next)? {
+                out.write(handle(Member::new(member)));
+                return Ok(());
+            }
+        }
     })
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_room_members(room: Option<&Room>, members: Out<'_, *mut Members>) -> Status {
+extern "C" fn meetpoint_room_members(
+    room: Option<&Pollable<Room>>,
+    members: Out<'_, *mut Members>,
+) -> Status {
     enter(|| {
         let out = given(members, "members")?;
-        out.write(handle(Members(given(room, "room")?.members().into_iter().map(Member::new).collect())));
+        out.write(handle(Members(
+            given(room, "room")?.room.members().into_iter().map(Member::new).collect(),
+        )));
         Ok(())
     })
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_room_leave(room: Option<&Room>) -> Status {
-    enter(|| given(room, "room").map(Room::leave))
+extern "C" fn meetpoint_room_leave(room: Option<&Pollable<Room>>) -> Status {
+    enter(|| {
+        given(room, "room")?.room.leave();
+        Ok(())
+    })
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn meetpoint_room_free(room: Option<Box<Room>>) {
+extern "C" fn meetpoint_room_free(room: Option<Box<Pollable<Room>>>) {
     free(room);
-}
-
-#[unsafe(no_mangle)]
-extern "C" fn meetpoint_members_get(members: Option<&Members>, index: usize) -> Option<&Member> {
-    members?.0.get(index)
-}
-
-#[unsafe(no_mangle)]
-extern "C" fn meetpoint_members_free(members: Option<Box<Members>>) {
-    free(members);
-}
-
-#[unsafe(no_mangle)]
-extern "C" fn meetpoint_member_id(member: Option<&Member>) -> *const c_char {
-    text_or_null(member.map(|member| &member.id))
-}
-
-#[unsafe(no_mangle)]
-extern "C" fn meetpoint_member_name(member: Option<&Member>) -> *const c_char {
-    text_or_null(member.map(|member| &member.name))
-}
-
-#[unsafe(no_mangle)]
-extern "C" fn meetpoint_member_owner(member: Option<&Member>) -> *const c_char {
-    text_or_null(member.and_then(|member| member.owner.as_ref()))
-}
-
-#[unsafe(no_mangle)]
-extern "C" fn meetpoint_member_tag(member: Option<&Member>, index: usize) -> *const c_char {
-    text_or_null(member.and_then(|member| member.tags.get(index)))
-}
-
-#[unsafe(no_mangle)]
-extern "C" fn meetpoint_member_metadata(member: Option<&Member>, key: Text<'_>) -> *const c_char {
-    text_or_null(member.and_then(|member| member.metadata.get(key.read("key").ok()?)))
-}
-
-#[unsafe(no_mangle)]
-extern "C" fn meetpoint_member_free(member: Option<Box<Member>>) {
-    free(member);
 }

@@ -1,38 +1,85 @@
 //! Turns async operations into blocking calls, with an optional per-thread timeout.
 //!
 //! Only the calling thread blocks. The node keeps running on the library's background threads.
+//! Tokio's `block_on` is not used, because it panics once its thread-local storage is destroyed.
 
 use std::cell::Cell;
-use std::time::Duration;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::{Duration, Instant};
 
-use meetpoint_bindings::{Endpoint, Failure, Kind, runtime};
-use tokio::time::timeout;
+use meetpoint_bindings::{Failure, Kind};
+use tokio::task::JoinError;
+
+use crate::process;
 
 thread_local! {
-    static TIMEOUT: Cell<Option<Duration>> = const { Cell::new(None) };
+    pub(crate) static TIMEOUT: Cell<Option<Duration>> = const { Cell::new(None) };
 }
 
-/// Waits for the end of `work`, or until the thread's time is over; then `work` is dropped.
-pub(crate) fn wait<T, E: Into<Failure>>(work: impl Future<Output = Result<T, E>>) -> Result<T, Failure> {
-    let late = |limit: Duration| {
-        Failure::new(Kind::Timeout, format_args!("timed out after {} ms", limit.as_millis()))
-    };
-    let done = runtime()?.block_on(async {
-        match TIMEOUT.get() {
-            None => Ok(work.await),
-            Some(limit) => timeout(limit, work).await.map_err(|_| late(limit)),
+/// Blocks until `work` completes. If the thread's timeout expires first, `work` is dropped.
+pub(crate) fn wait<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    block_on(TIMEOUT.get(), work)?
+}
+
+/// Blocks until `work` completes, and fails if that takes longer than `limit`.
+pub(crate) fn block_on<T>(limit: Option<Duration>, work: impl Future<Output = T>) -> Result<T, Failure> {
+    let started = Instant::now();
+    let parker = Arc::new(Parker::default());
+    let waker = Waker::from(Arc::clone(&parker));
+    let mut work = pin!(work);
+
+    loop {
+        if let Poll::Ready(value) = poll_once(&mut work, &waker) {
+            return Ok(value);
         }
-    });
-    done?.map_err(Into::into)
+
+        let remaining = match limit {
+            Some(limit) => limit.checked_sub(started.elapsed()).ok_or_else(|| timed_out(limit))?,
+            None => Duration::MAX,
+        };
+        process::with_busy(false, || parker.park(remaining));
+    }
 }
 
-/// Like [`wait`], for an attempt to reach `peer`. A timeout reports what it was waiting for.
-pub(crate) fn wait_for_peer<T>(
-    endpoint: &Endpoint,
-    peer: &str,
-    attempt: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    runtime()?.block_on(endpoint.within(TIMEOUT.get(), peer, attempt))
+pub(crate) fn poll_once<T>(work: &mut (impl Future<Output = T> + Unpin), waker: &Waker) -> Poll<T> {
+    Pin::new(work).poll(&mut Context::from_waker(waker))
+}
+
+/// Returns the result of a task, which is an internal error if the task has panicked.
+pub(crate) fn task_result<T>(joined: Result<Result<T, Failure>, JoinError>) -> Result<T, Failure> {
+    joined.unwrap_or_else(|error| Err(Failure::panicked(&error.to_string())))
+}
+
+pub(crate) fn timed_out(limit: Duration) -> Failure {
+    Failure::new(Kind::Timeout, format_args!("timed out after {} ms", limit.as_millis()))
+}
+
+/// Locks a mutex, even if an earlier call has panicked while holding it.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[derive(Default)]
+struct Parker {
+    is_woken: Mutex<bool>,
+    changed: Condvar,
+}
+
+impl Parker {
+    fn park(&self, limit: Duration) {
+        let waited = self.changed.wait_timeout_while(lock(&self.is_woken), limit, |is_woken| !*is_woken);
+        let (mut is_woken, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        *is_woken = false;
+    }
+}
+
+impl Wake for Parker {
+    fn wake(self: Arc<Self>) {
+        *lock(&self.is_woken) = true;
+        self.changed.notify_one();
+    }
 }
 
 #[unsafe(no_mangle)]
