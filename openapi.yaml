@@ -880,7 +880,8 @@ paths:
           application/octet-stream:
             schema:
               type: string
-            example: "\0\0\0\0"
+              format: binary
+            example: (binary data)
         required: true
       responses:
         '200':
@@ -1334,7 +1335,13 @@ paths:
             application/vnd.sqlite3:
               schema:
                 type: string
-              example: "SQLite format 3\0"
+                format: binary
+              example: (binary data)
+            application/octet-stream:
+              schema:
+                type: string
+                format: binary
+              example: (binary data)
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -8648,7 +8655,8 @@ paths:
           application/octet-stream:
             schema:
               type: string
-            example: "\0\0\0\0"
+              format: binary
+            example: (binary data)
         required: true
       responses:
         '200':
@@ -9033,9 +9041,7 @@ paths:
         description: The `id` of the last event that the client received
         required: false
         schema:
-          type:
-          - string
-          - 'null'
+          type: string
       responses:
         '101':
           description: The connection was upgraded to a WebSocket
@@ -10903,17 +10909,19 @@ components:
             description: The target peer. Omit this field to test actions on the server.
           - type: 'null'
       additionalProperties: false
-      anyOf:
-      - properties:
-          allow:
-            minItems: 1
-        required:
-        - allow
-      - properties:
-          deny:
-            minItems: 1
-        required:
-        - deny
+      not:
+        not:
+          anyOf:
+          - properties:
+              allow:
+                minItems: 1
+            required:
+            - allow
+          - properties:
+              deny:
+                minItems: 1
+            required:
+            - deny
     AccessTestNode:
       type: object
       description: A hypothetical node in an access rule test.
@@ -11088,6 +11096,9 @@ components:
         detail:
           type: object
           description: Additional information, which depends on the action.
+          additionalProperties: {}
+          propertyNames:
+            type: string
         hash:
           type: string
           description: The hex-encoded SHA-256 hash of this entry and the previous entry's hash.
@@ -12698,6 +12709,9 @@ components:
         fields:
           type: object
           description: Custom fields defined by the application.
+          additionalProperties: {}
+          propertyNames:
+            type: string
         owner:
           type:
           - string
@@ -12788,6 +12802,9 @@ components:
         data:
           type: object
           description: The message data, in the same format as the `data` field of a signed payload.
+          additionalProperties: {}
+          propertyNames:
+            type: string
         nodeId:
           type: string
           description: The ID of the node that the message applies to.
@@ -13010,6 +13027,9 @@ components:
           - object
           - 'null'
           description: The public keys as a JWK Set (RFC 7517).
+          additionalProperties: {}
+          propertyNames:
+            type: string
         jwks_url:
           type:
           - string
@@ -13076,27 +13096,29 @@ components:
           description: The claim that lists the node's tags, or an empty string for none. Defaults to `tags`.
           maxLength: 255
       additionalProperties: false
-      oneOf:
-      - properties:
-          public_key:
-            type: string
-        required:
-        - public_key
-      - properties:
-          jwks:
-            type: object
-        required:
-        - jwks
-      - properties:
-          jwks_url:
-            type: string
-        required:
-        - jwks_url
-      - properties:
-          oidc_url:
-            type: string
-        required:
-        - oidc_url
+      not:
+        not:
+          oneOf:
+          - properties:
+              public_key:
+                type: string
+            required:
+            - public_key
+          - properties:
+              jwks:
+                type: object
+            required:
+            - jwks
+          - properties:
+              jwks_url:
+                type: string
+            required:
+            - jwks_url
+          - properties:
+              oidc_url:
+                type: string
+            required:
+            - oidc_url
     NewPublisher:
       type: object
       description: 'A publishing grant: the addresses that a node may publish, and the limits that apply to it.'
@@ -13865,6 +13887,9 @@ components:
           - object
           - 'null'
           description: The decoded claims. Do not trust them unless the pass is accepted.
+          additionalProperties: {}
+          propertyNames:
+            type: string
         code:
           type:
           - string
@@ -13882,6 +13907,9 @@ components:
           - object
           - 'null'
           description: The decoded header. Do not trust it unless the pass is accepted.
+          additionalProperties: {}
+          propertyNames:
+            type: string
         issuer:
           type:
           - string

@@ -38,6 +38,7 @@ fn check(document: &Value, schema: &Value, keyword: &str, rule: &Value, value: &
             let fitting = list().iter().filter(|part| misfit(document, part, value).is_none()).count();
             unless(fitting == 1)
         }
+        "not" => unless(misfit(document, rule, value).is_some()),
         "propertyNames" => None,
         "type" => match rule {
             Value::Array(types) => unless(types.iter().any(|word| is_a(word, value))),

@@ -39,6 +39,7 @@ use crate::http::middleware::extract::{Body, Path};
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::http::middleware::route_groups::{BulkRoutes, Routes};
 use crate::http::middleware::signed::{signature, signer};
+use crate::http::web::docs::binary::Binary;
 use crate::service::broker_channel::Gone;
 use crate::util::clock::UnixMs;
 
@@ -122,7 +123,6 @@ struct MetadataView {
     /// The target number of nodes that should hold the block.
     redundancy: Option<u32>,
     /// Custom fields defined by the application.
-    #[schema(additional_properties, value_type = Object)]
     fields: BTreeMap<String, Value>,
 }
 
@@ -241,7 +241,7 @@ async fn report(
 /// `POST /v1/clusters/... HASH`, where `HASH` is the hex-encoded SHA-256 hash of the request body.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/request", tag = "blocks", operation_id = "sync_blocks",
-    request_body(content = String, content_type = "application/octet-stream",
+    request_body(content = inline(Binary), content_type = "application/octet-stream",
         description = "The start and end of a hash range, followed by a compact summary (sketch) of the \
             node's blocks in that range. The protocol specification in the Meetpoint manual defines \
             the encoding. The maximum size is 256 KiB."),

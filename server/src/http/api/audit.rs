@@ -38,7 +38,7 @@ pub(crate) struct AuditView {
     #[schema(example = "default/aaaaaaaaaaaaaaaa")]
     target: String,
     /// Additional information, which depends on the action.
-    #[schema(value_type = Object)]
+    #[schema(value_type = serde_json::Map<String, Value>)]
     detail: Value,
     /// The hex-encoded SHA-256 hash of this entry and the previous entry's hash.
     #[schema(min_length = 64, max_length = 64)]

@@ -138,7 +138,11 @@ pub(crate) async fn create_ticket(
 /// missed events are no longer available, the server sends a `system:gap` event.
 #[utoipa::path(
     get, path = "/v1/events", tag = "events", operation_id = "watch_events", security(("viewer" = []), ("admin" = [])),
-    params(WatchQuery, ("Last-Event-ID" = Option<String>, Header, description = "The `id` of the last event that the client received")),
+    params(
+        WatchQuery,
+        ("Last-Event-ID" = Option<String>, Header, nullable = false,
+            description = "The `id` of the last event that the client received")
+    ),
     responses(
         (status = OK, body = String, content_type = "text/event-stream", description = "A continuous stream of server-sent events"),
         (status = SWITCHING_PROTOCOLS, description = "The connection was upgraded to a WebSocket")

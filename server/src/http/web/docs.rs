@@ -3,6 +3,7 @@
 //! The UI is embedded in the binary and does not load any external resources.
 
 mod alternatives;
+pub(crate) mod binary;
 mod complete;
 mod path_parameters;
 mod share;

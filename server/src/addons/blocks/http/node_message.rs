@@ -31,7 +31,6 @@ pub(super) struct NamedMessage {
     node_id: String,
     /// The message data, in the same format as the `data` field of a signed payload.
     #[serde(default)]
-    #[schema(value_type = Object)]
     data: Map<String, Value>,
 }
 

@@ -41,7 +41,7 @@ pub(crate) struct NewIssuer {
     /// One or more PEM-encoded public keys, or a certificate.
     public_key: Option<String>,
     /// The public keys as a JWK Set (RFC 7517).
-    #[schema(value_type = Option<Object>)]
+    #[schema(value_type = Option<serde_json::Map<String, Value>>)]
     jwks: Option<Value>,
     /// The HTTPS URL of a JWK Set. The server fetches it immediately, every five minutes, and when
     /// a pass is signed with an unknown key. If the first request fails, the issuer is still saved,

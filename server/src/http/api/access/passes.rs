@@ -53,10 +53,10 @@ pub(crate) struct PassCheck {
     /// cannot enter after a removal.
     warnings: Vec<String>,
     /// The decoded header. Do not trust it unless the pass is accepted.
-    #[schema(value_type = Option<Object>)]
+    #[schema(value_type = Option<serde_json::Map<String, Value>>)]
     header: Option<Value>,
     /// The decoded claims. Do not trust them unless the pass is accepted.
-    #[schema(value_type = Option<Object>)]
+    #[schema(value_type = Option<serde_json::Map<String, Value>>)]
     claims: Option<Value>,
 }
 

@@ -16,9 +16,13 @@ pub(super) fn describe(contract: &mut OpenApi) {
     for (name, keyword, alternatives) in
         [("NewIssuer", "oneOf", json!(key_sources)), ("AccessTest", "anyOf", json!(assertions))]
     {
-        // `Object` has no field for these keywords, but its extensions are serialized inline.
+        // Client generators turn a bare `oneOf` or `anyOf` into a union, and lose the fields beside
+        // it. They ignore a double negation, which means the same to a validator.
+        let negated = json!({ "not": { keyword: alternatives } });
+
+        // `Object` has no field for `not`, but its extensions are serialized inline.
         if let Some(RefOr::T(Schema::Object(object))) = schemas.get_mut(name) {
-            object.extensions.get_or_insert_default().insert(keyword.to_owned(), alternatives);
+            object.extensions.get_or_insert_default().insert("not".to_owned(), negated);
         }
     }
 }

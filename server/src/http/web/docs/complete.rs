@@ -465,11 +465,11 @@ macro_rules! metrics {
 
 /// Examples of bodies that are not JSON. Two of them are binary.
 const TEXTS: [(&str, &str); 5] = [
-    ("application/octet-stream", "\0\0\0\0"),
+    ("application/octet-stream", "(binary data)"),
     ("text/event-stream", EVENT),
     ("text/plain", metrics!("")),
     ("application/openmetrics-text", metrics!("# EOF\n")),
-    ("application/vnd.sqlite3", "SQLite format 3\0"),
+    ("application/vnd.sqlite3", "(binary data)"),
 ];
 /// The nesting depth up to which references in examples are resolved.
 const MAX_DEPTH: usize = 8;
