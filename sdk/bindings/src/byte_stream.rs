@@ -3,10 +3,11 @@
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
-use meetpoint::{Connection, LINGER_EXPIRED, OwnedReadHalf, OwnedWriteHalf};
+use meetpoint::{CloseReason, Connection, LINGER_EXPIRED, OwnedReadHalf, OwnedWriteHalf};
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _};
 use tokio::sync::Mutex;
 
@@ -107,6 +108,25 @@ impl ByteStream {
         self.sender.finish()
     }
 
+    /// Queues EOF. The future waits until the peer has acknowledged everything, and then closes the
+    /// connection. After that, the process can exit in any way without losing data.
+    ///
+    /// # Errors
+    /// Fails if a write has failed, or if the connection was lost before the acknowledgment. As with
+    /// TCP, it is not an error if the peer closes the stream without reading everything.
+    pub fn close(self: Arc<Self>) -> impl Future<Output = Result<(), Failure>> + Send {
+        let shutdown = self.shutdown();
+
+        async move {
+            // The next step encounters the same error, and decides whether it matters.
+            let _ = shutdown.await;
+            let delivered = self.sender.half().await.delivered().await;
+
+            self.connection.close_gracefully().await;
+            delivered
+        }
+    }
+
     /// Closes both directions immediately and discards unsent data, like a TCP reset.
     pub fn abort(&self) {
         self.connection.close(0, "the stream was aborted");
@@ -123,6 +143,24 @@ struct Writer {
 }
 
 impl Writer {
+    async fn delivered(&mut self) -> Result<(), Failure> {
+        if let Some(failure) = &self.failure {
+            return Err(failure.clone());
+        }
+
+        let connection = self.half.connection().clone();
+        let acknowledged = tokio::select! {
+            biased;
+            acknowledged = self.half.shutdown() => acknowledged,
+            () = self.endpoint.close_when_stalled(&connection) => self.half.shutdown().await,
+        };
+
+        acknowledged.or_else(|error| match CloseReason::of(&error) {
+            Some(CloseReason::ClosedByPeer { .. } | CloseReason::PeerLeft | CloseReason::NodeEnded) => Ok(()),
+            _ => Err(Failure::of_stream(&error)),
+        })
+    }
+
     async fn write_all(&mut self, mut data: Bytes) -> io::Result<()> {
         let connection = self.half.connection().clone();
 

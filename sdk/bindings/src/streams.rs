@@ -3,13 +3,16 @@
 //! Other languages do not enforce exclusive access to an object, so these wrappers synchronize
 //! concurrent operations internally.
 
-use std::sync::Arc;
+use std::pin::pin;
+use std::slice;
+use std::sync::{Arc, PoisonError};
+use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use meetpoint::{Connection, RecvStream, SendStream};
 use quinn::{ReadError, VarInt, WriteError};
 use tokio::sync::oneshot::error::RecvError;
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
@@ -24,6 +27,12 @@ pub trait SendHalf: Send + 'static {
     /// Writes all of `data`.
     fn send(&mut self, data: Bytes) -> impl Future<Output = Result<(), Failure>> + Send;
 
+    /// Removes what can be written immediately from `data`, and returns `true` if that was all of
+    /// it. Errors are left for [`SendHalf::send`] to report.
+    fn try_send(&mut self, _data: &mut Bytes) -> bool {
+        false
+    }
+
     /// Signals that no more data follows, without waiting for the peer.
     fn send_eof(&mut self) -> Result<(), Failure>;
 }
@@ -31,6 +40,12 @@ pub trait SendHalf: Send + 'static {
 impl SendHalf for SendStream {
     async fn send(&mut self, data: Bytes) -> Result<(), Failure> {
         Ok(self.write_chunk(data).await?)
+    }
+
+    fn try_send(&mut self, data: &mut Bytes) -> bool {
+        let writing = pin!(self.write_chunks(slice::from_mut(data)));
+        let polled = writing.poll(&mut Context::from_waker(Waker::noop()));
+        matches!(polled, Poll::Ready(Ok(written)) if written.chunks == 1)
     }
 
     fn send_eof(&mut self) -> Result<(), Failure> {
@@ -57,7 +72,8 @@ type Order<H> = (Arc<Mutex<H>>, Operation<H>, Option<TaskTrackerToken>);
 pub struct Sender<H = SendStream> {
     stream: Arc<Mutex<H>>,
     connection: Connection,
-    orders: mpsc::UnboundedSender<Order<H>>,
+    /// The lock keeps other callers from getting between a partial write and its queued remainder.
+    orders: std::sync::Mutex<mpsc::UnboundedSender<Order<H>>>,
     given_up: CancellationToken,
     backlog: Option<Backlog>,
 }
@@ -78,7 +94,7 @@ impl<H: SendHalf> Sender<H> {
         Self {
             stream: Arc::new(Mutex::new(stream)),
             connection: connection.clone(),
-            orders,
+            orders: orders.into(),
             given_up,
             backlog,
         }
@@ -101,7 +117,7 @@ impl<H: SendHalf> Sender<H> {
     /// # Errors
     /// As [`Sender::write`].
     pub async fn write_unqueued(&self, data: Bytes) -> Result<(), Failure> {
-        let written = self.stream.lock().await.send(data).await;
+        let written = self.half().await.send(data).await;
         written.map_err(|error| Failure::on(error, &self.connection))
     }
 
@@ -115,9 +131,41 @@ impl<H: SendHalf> Sender<H> {
         async { finished.await? }
     }
 
+    /// Returns exclusive access to the stream, which delays all queued operations.
+    pub(crate) async fn half(&self) -> MutexGuard<'_, H> {
+        self.stream.lock().await
+    }
+
     fn enqueue(&self, operation: Operation<H>) {
-        let tracked = self.backlog.as_ref().and_then(Backlog::track);
-        let _ = self.orders.send((Arc::clone(&self.stream), operation, tracked));
+        let orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
+
+        if let Some(operation) = self.run_if_ready(operation) {
+            let tracked = self.backlog.as_ref().and_then(Backlog::track);
+            let _ = orders.send((Arc::clone(&self.stream), operation, tracked));
+        }
+    }
+
+    /// Runs an operation on the calling thread if possible. Returns the part that has to wait.
+    fn run_if_ready(&self, operation: Operation<H>) -> Option<Operation<H>> {
+        // Each queued operation holds a reference to the stream.
+        if Arc::strong_count(&self.stream) > 1 {
+            return Some(operation);
+        }
+        let Ok(mut stream) = self.stream.try_lock() else { return Some(operation) };
+
+        match operation {
+            Operation::Write(mut data, done) => {
+                if !stream.try_send(&mut data) {
+                    return Some(Operation::Write(data, done));
+                }
+                let _ = done.send(Ok(()));
+            }
+            Operation::Finish(done) => {
+                let _ = done.send(stream.send_eof());
+            }
+            Operation::Call(call) => call(&mut stream),
+        }
+        None
     }
 }
 
