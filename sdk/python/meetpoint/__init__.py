@@ -12,7 +12,7 @@ from __future__ import annotations
 from . import _native
 from .close_reason import CloseReason
 from .cluster import Cluster
-from .connection import Connection, PathInfo
+from .connection import Connection, ConnectionStats, PathInfo
 from .errors import (
     AccessDenied,
     ArgumentError,
@@ -81,6 +81,7 @@ __all__ = [
     "ConnectionError",
     "ConnectionRefused",
     "ConnectionReset",
+    "ConnectionStats",
     "Disconnected",
     "Error",
     "Event",

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
 from typing import Any, Callable, Optional, TypeVar
 
 from . import _native
+from .operations import complete
 
 T = TypeVar("T")
 
 
-async def next_of(arrivals: _native.Arrivals) -> Any:
-    """The next thing that arrives, or None at the end.
-
-    There is no await between taking and returning it, so a task that is cancelled leaves it to the next one.
-    """
-    while (arrived := arrivals.take()) is None:
-        if not await arrivals.wait():
-            return None
-    return arrived
+def next_of(arrivals: _native.Arrivals) -> Awaitable[Any]:
+    """Waits for the next item, or returns None at the end. Canceling loses no item."""
+    return complete(arrivals.next())
 
 
 class Arrivals(AsyncIterator[T]):

@@ -55,6 +55,7 @@ from .messages import Broadcast, Handler, Payload, Received, Subscription, Topic
 from .node import Node, Protocol
 from .start import NotStarted, Texts, pairs, require_full_build
 from .transactions import Participant, Transaction, take_part
+from .workers import leave_when_worker_exits
 
 __all__ = [
     "Broadcast",
@@ -136,6 +137,7 @@ class Cluster:
         """Founds the cluster or joins it, and returns this member, which then knows the others."""
         self._loop = asyncio.get_running_loop()
         self._native = await _native.start_member(self._name, self._settings)
+        leave_when_worker_exits()
         self._node = Node(name=self._name)
         Protocol.__init__(self._node, self._native.node())
         return self

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from . import _native
 from .arrivals import Arrivals, next_of
 from .close_reason import CloseReason
+from .operations import complete
 from .streams import Data, RecvStream, SendStream, as_bytes
 
 
@@ -23,6 +24,25 @@ class PathInfo:
     """The round trip in seconds."""
     elapsed: float
     """Seconds from the connect call to the first verified packet."""
+
+
+@dataclass(frozen=True)
+class ConnectionStats:
+    """Statistics for a connection or a dialed stream. The counters start at zero when it opens."""
+
+    rtt: float
+    """The current estimate of the round-trip time, in seconds."""
+    sent_packets: int
+    lost_packets: int
+    """The number of sent packets that were lost."""
+    sent_bytes: int
+    """The number of bytes sent, including QUIC headers."""
+    received_bytes: int
+    """The number of bytes received, including QUIC headers."""
+    dropped_datagrams: int
+    """The number of outgoing datagrams that expired or did not fit in the send queue."""
+    relay_limit: str | None
+    """See `Connection.relay_limit`."""
 
 
 class Connection:
@@ -69,7 +89,12 @@ class Connection:
 
         It is set if that limit has dropped packets in the last 10 seconds.
         """
-        return self._native.relay_limit
+        return self.stats.relay_limit
+
+    @property
+    def stats(self) -> ConnectionStats:
+        """A snapshot of the round-trip time and the traffic counters."""
+        return ConnectionStats(*self._native.stats())
 
     def paths(self) -> AsyncIterator[PathInfo]:
         """The path that it uses now, and whenever that changes. They end when there is none any more."""
@@ -77,12 +102,12 @@ class Connection:
 
     async def open_bi(self) -> tuple[SendStream, RecvStream]:
         """Opens a stream in both directions. The peer hears of it with the first byte sent."""
-        send, recv = await self._native.open_bi()
+        send, recv = await complete(self._native.open_bi())
         return SendStream(send), RecvStream(recv)
 
     async def open_uni(self) -> SendStream:
         """Opens a stream to the peer. The peer hears of it with the first byte sent."""
-        return SendStream(await self._native.open_uni())
+        return SendStream(await complete(self._native.open_uni()))
 
     async def accept_bi(self) -> tuple[SendStream, RecvStream]:
         """The peer's next stream in both directions. Raises ConnectionError once the connection has ended."""

@@ -4,27 +4,33 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Coroutine
-from typing import Any
+from collections.abc import Callable, Coroutine
+from typing import TYPE_CHECKING, Any
 
 from . import _native
 from .arrivals import next_of
+from .attach import open_protocol, open_streams
 from .close_reason import CloseReason
 from .errors import Error, NodeEnded
-from .transport import StreamHandler, StreamPair, open_streams
+from .transport import StreamHandler, StreamPair
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
+
+_Handler = Callable[[_native.ByteStream], Coroutine[Any, Any, None]]
 
 # The event loop only keeps weak references to tasks, and handlers can outlive their listener.
 _TASKS: set[asyncio.Task[None]] = set()
 
 
 class Listener:
-    """A service that peers can dial. Create it with `Node.listen`.
+    """A service that peers can dial. Create it with `Node.listen` or `Node.create_server`.
 
     As an asynchronous context manager, it closes at the end of the block.
     """
 
     def __init__(
-        self, native: _native.Listener, service: str, handler: StreamHandler | None, limit: int
+        self, native: _native.Listener, service: str, handler: _Handler | None, limit: int
     ) -> None:
         self._native = native
         self._streams = native.streams()
@@ -44,7 +50,8 @@ class Listener:
         if self._handler is not None:
             raise RuntimeError("cannot call accept() on a listener that has a handler")
 
-        return await self._next_stream()
+        stream = await next_of(self._streams)
+        return open_streams(stream, self._service, self._limit, server_side=True)
 
     async def serve_forever(self) -> None:
         """Waits until the listener is closed or the node shuts down. Canceling this closes it."""
@@ -65,10 +72,6 @@ class Listener:
         self._native.close()
         self._closed.set()
 
-        # A canceled `accept` may have left a stream here, whose peer would wait forever.
-        if unclaimed := self._streams.take():
-            unclaimed.abort()
-
     async def wait_closed(self) -> None:
         """Waits until the listener is closed. It does not wait for running handlers."""
         await self._closed.wait()
@@ -79,22 +82,40 @@ class Listener:
     async def __aexit__(self, kind: object, error: object, trace: object) -> None:
         self.close()
 
-    async def _next_stream(self) -> StreamPair:
-        return open_streams(await next_of(self._streams), self._service, self._limit)
-
-    async def _serve(self, handler: StreamHandler) -> None:
+    async def _serve(self, handler: _Handler) -> None:
         try:
             while True:
-                _spawn(_handle(handler, *await self._next_stream()))
+                _spawn(handler(await next_of(self._streams)))
         except NodeEnded:
             pass
         finally:
             self.close()
 
 
-async def _handle(
-    handler: StreamHandler, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+async def run_protocol(
+    factory: Callable[[], asyncio.BaseProtocol],
+    service: str,
+    ssl: SSLContext | None,
+    stream: _native.ByteStream,
 ) -> None:
+    """Passes an accepted stream to a new protocol."""
+    try:
+        await open_protocol(stream, service, factory, ssl, None)
+    except Exception as error:  # noqa: BLE001 (the event loop reports it)
+        # As in asyncio, peers must not be able to fill the log with failed TLS handshakes.
+        loop = asyncio.get_running_loop()
+        if ssl is None or not isinstance(error, OSError) or loop.get_debug():
+            loop.call_exception_handler({"message": "failed to accept a stream", "exception": error})
+
+
+async def run_handler(
+    handler: StreamHandler, service: str, limit: int, stream: _native.ByteStream
+) -> None:
+    """Passes an accepted stream to a handler that takes a reader and a writer."""
+    reader, writer = open_streams(stream, service, limit, server_side=True)
+    # Only the transport may keep the stream alive, because the handler can outlive it.
+    del stream
+
     try:
         result = handler(reader, writer)
         if inspect.isawaitable(result):

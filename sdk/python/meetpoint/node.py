@@ -2,24 +2,31 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
-from collections.abc import AsyncIterator, Mapping
-from typing import Any
+from collections.abc import AsyncIterator, Callable, Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 from . import _native
 from .arrivals import Arrivals, next_of
+from .attach import P, check_protocol_arguments, open_protocol, open_streams
 from .connection import Connection
 from .errors import ArgumentError
 from .events import Event, Peer, event
 from .lease import Lease
-from .listener import Listener
+from .listener import Listener, run_handler, run_protocol
 from .logs import Log, LogInfo, Settings, log_info
 from .passes import FetchPass, backend
 from .rooms import Room, RoomMember
 from .start import NotStarted, Texts, pairs
 from .streams import LIMIT
-from .transport import StreamHandler, StreamPair, open_streams
+from .transport import StreamHandler, StreamPair
+from .workers import leave_when_worker_exits
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
 
 _NOT_STARTED: Any = NotStarted("node")
 
@@ -69,6 +76,9 @@ class Node(Protocol):
     `max_peers` limits the peers that can be connected at the same time. It defaults to 16,384.
     `receive_budget` and `receive_budget_per_peer` limit the received data that you have not read
     yet, in bytes. They default to 1 GiB and 768 MiB.
+
+    `port_mapping=False` keeps the node from requesting a port from its router. `root_certificates`
+    is PEM text that replaces the system's root certificates for verifying the server.
     """
 
     def __init__(
@@ -110,6 +120,8 @@ class Node(Protocol):
         max_peers: int | None = None,
         max_streams: int | None = None,
         queue_connections: bool | None = None,
+        port_mapping: bool | None = None,
+        root_certificates: Texts = (),
     ) -> None:
         given = {setting: value for setting, value in locals().items() if setting not in ("self", "__class__", "fetch_pass")}
         if fetch_pass is not None and not callable(fetch_pass):
@@ -123,6 +135,7 @@ class Node(Protocol):
         """Joins the cluster, and returns this node."""
         ask = None if self._fetch_pass is None else backend(self._fetch_pass)
         super().__init__(await _native.start(self._settings, ask))
+        leave_when_worker_exits()
         self._name = self._endpoint.name
         return self
 
@@ -183,6 +196,10 @@ class Node(Protocol):
         """A text for each connection that has ended before the peer acknowledged all of its streams."""
         return self._endpoint.undelivered()
 
+    def explain(self, peer: str | RoomMember) -> str:
+        """Describes why the connection to a peer is direct, is relayed or has failed."""
+        return self._endpoint.explain(_name_or_id(peer))
+
     async def dial(
         self, peer: str | RoomMember, service: str, *, timeout: float | None = None, limit: int = LIMIT
     ) -> StreamPair:
@@ -214,10 +231,46 @@ class Node(Protocol):
         if handler is not None and not callable(handler):
             raise ArgumentError(f"invalid handler {handler!r}: must be a callable that takes a reader and a writer")
 
-        return Listener(self._endpoint.listen(service), service, handler, limit)
+        serve = None if handler is None else partial(run_handler, handler, service, limit)
+        return Listener(self._endpoint.listen(service), service, serve, limit)
+
+    async def create_connection(
+        self,
+        protocol_factory: Callable[[], P],
+        peer: str | RoomMember,
+        service: str,
+        *,
+        timeout: float | None = None,
+        ssl: SSLContext | None = None,
+        server_hostname: str | None = None,
+    ) -> tuple[asyncio.Transport, P]:
+        """Like `dial`, but returns a transport and a protocol, as `loop.create_connection` does.
+
+        Streams are always encrypted, so `ssl` is only needed if the peer expects TLS.
+        `server_hostname` defaults to the peer's name.
+        """
+        check_protocol_arguments(protocol_factory, ssl)
+        if ssl is None and server_hostname is not None:
+            raise ArgumentError("server_hostname can only be used together with ssl")
+
+        stream = await self._endpoint.dial(_name_or_id(peer), service, False, timeout)
+        hostname = server_hostname or stream.connection().peer_name
+        return await open_protocol(stream, service, protocol_factory, ssl, hostname)
+
+    async def create_server(
+        self, protocol_factory: Callable[[], asyncio.BaseProtocol], service: str, *, ssl: SSLContext | None = None
+    ) -> Listener:
+        """Like `listen`, but creates a protocol for each stream, as `loop.create_server` does."""
+        check_protocol_arguments(protocol_factory, ssl)
+
+        serve = partial(run_protocol, protocol_factory, service, ssl)
+        return Listener(self._endpoint.listen(service), service, serve, LIMIT)
 
     def protocol(self, name: str) -> Protocol:
-        """Another protocol, with connections of its own. End its name with a version, as in `chat/1`."""
+        """Another protocol, with connections of its own. End its name with a version, as in `chat/1`.
+
+        Repeated calls with the same name share one registration.
+        """
         return Protocol(self._endpoint.protocol(name))
 
     async def room(self, name: str, metadata: Mapping[str, str] | None = None) -> Room:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Coroutine
 from dataclasses import dataclass, field
+from typing import Any
 
 from . import _native
-from .arrivals import next_of
-from .errors import NodeEnded
+from .operations import complete
 
 
 @dataclass(frozen=True)
@@ -35,43 +35,28 @@ class Room(AsyncIterator[RoomEvent]):
 
     `async for` gives the members that were there, then all changes in order. It ends when this node leaves
     the room or ends, and raises Refused if the node may not stay.
+
+    A loop continues where the previous one stopped. If another loop is still running, the new one
+    starts with the current members, and both receive every change.
     """
 
     def __init__(self, native: _native.Room) -> None:
         self._native = native
-        self._events = native.events()
-        self._known: set[str] = set()
 
     @property
     def members(self) -> list[RoomMember]:
         """The other members at present, whichever events have been read."""
         return [RoomMember(*fields) for fields in self._native.members()]
 
+    def __aiter__(self) -> AsyncIterator[RoomEvent]:  # noqa: PYI034 (one iterator per loop)
+        return _Events(self._native.events())
+
     async def __anext__(self) -> RoomEvent:
-        if read := await self._read():
-            return read[0]
-        raise StopAsyncIteration
+        return await _event(self._native.next())
 
     async def next_joined(self) -> RoomMember:
-        """Reads events until one names a new member that is still there. Raises NodeEnded at their end."""
-        while read := await self._read():
-            event, is_new = read
-            if is_new and (fields := self._native.member(event.member.id)):
-                return RoomMember(*fields)
-        raise NodeEnded("this node has left the room or shut down; enter the room again from a running node")
-
-    async def _read(self) -> tuple[RoomEvent, bool] | None:
-        """The next event, and whether its member is new to the reader."""
-        arrived = await next_of(self._events)
-        if arrived is None:
-            return None
-        event = RoomEvent(arrived[0], RoomMember(*arrived[1]))
-        is_new = event.member.id not in self._known
-        if event.joined:
-            self._known.add(event.member.id)
-        else:
-            self._known.discard(event.member.id)
-        return event, is_new
+        """Waits for a new member that is still in the room. Raises NodeEnded after leaving."""
+        return RoomMember(*await complete(self._native.next_joined()))
 
     def leave(self) -> None:
         """Leaves the room."""
@@ -82,3 +67,23 @@ class Room(AsyncIterator[RoomEvent]):
 
     async def __aexit__(self, kind: object, error: object, trace: object) -> None:
         self.leave()
+
+
+class _Events(AsyncIterator[RoomEvent]):
+    """One loop over a room, which lasts as long as this object."""
+
+    def __init__(self, native: _native.Arrivals) -> None:
+        self._native = native
+
+    # In a coroutine, the traceback of a cancellation would keep `self` alive.
+    def __anext__(self) -> Coroutine[Any, Any, RoomEvent]:
+        return _event(self._native.next())
+
+
+async def _event(operation: _native.Operation[Any]) -> RoomEvent:
+    event = await complete(operation)
+    if event is None:
+        raise StopAsyncIteration
+
+    joined, member = event
+    return RoomEvent(joined, RoomMember(*member))

@@ -8,6 +8,7 @@ from typing import Union
 
 from . import _native
 from .arrivals import next_of
+from .operations import complete
 
 # Limits what a peer can make this process keep in memory.
 LIMIT = 64 * 1024
@@ -35,12 +36,12 @@ class SendStream:
 
         If the task is cancelled meanwhile, all of it is sent nevertheless: `reset` gives the stream up.
         """
-        await self._native.write(as_bytes(data))
+        await complete(self._native.write(as_bytes(data)))
 
     async def finish(self) -> None:
         """Ends the stream after what was written."""
         self._has_ended = True
-        await self._native.finish()
+        await complete(self._native.finish())
 
     async def stopped(self) -> None:
         """Waits until the peer has received everything, after `finish`. Raises StreamError if it reads no more."""

@@ -7,23 +7,20 @@ it. Its write buffer is in the native library, which keeps sending after the eve
 from __future__ import annotations
 
 import asyncio
+from asyncio import constants, transports
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, cast
+from typing import Any
 
 from . import _native
 from .close_reason import CloseReason
-from .connection import PathInfo
+from .connection import ConnectionStats, PathInfo
 from .errors import Error
 from .streams import Data, as_bytes
 
 StreamPair = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 StreamHandler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], object]
-
-# These are the defaults of asyncio's socket transports.
-HIGH_WATER_BYTES = 64 * 1024
-HIGH_TO_LOW_RATIO = 4
 
 
 @dataclass(frozen=True)
@@ -41,50 +38,62 @@ class PeerIdentity:
     """The peer's tags, as verified by the server."""
 
 
-def open_streams(stream: _native.ByteStream, service: str, limit: int) -> StreamPair:
-    """Wraps a native stream, as `asyncio.open_connection` wraps a socket."""
-    reader = asyncio.StreamReader(limit)
-    protocol = asyncio.StreamReaderProtocol(reader)
-    transport = StreamTransport(stream, service, protocol)
-    protocol.connection_made(transport)
+class _Service(str):
+    """A service name in the place of a port. Libraries that convert it to a number get 0."""
 
-    return reader, asyncio.StreamWriter(transport, protocol, reader, asyncio.get_running_loop())
+    __slots__ = ()
+
+    def __index__(self) -> int:
+        return 0
 
 
-class StreamTransport(asyncio.Transport):
+class StreamTransport(transports._FlowControlMixin):
     """Connects a native stream to an asyncio protocol."""
 
-    def __init__(self, stream: _native.ByteStream, service: str, protocol: asyncio.Protocol) -> None:
-        super().__init__()
-        self._loop = asyncio.get_running_loop()
-        self._protocol = protocol
+    # `loop.sendfile` and `loop.start_tls` require these attributes and the base class.
+    _sendfile_compatible = constants._SendfileMode.FALLBACK
+    _start_tls_compatible = True
+
+    # The base class provides these, but its type stubs omit them.
+    _loop: asyncio.AbstractEventLoop
+    _protocol_paused: bool
+    _maybe_pause_protocol: Callable[[], None]
+    _maybe_resume_protocol: Callable[[], None]
+
+    def __init__(
+        self, stream: _native.ByteStream, service: str, protocol: asyncio.BaseProtocol
+    ) -> None:
+        super().__init__(loop=asyncio.get_running_loop())
+        self._protocol: Any = protocol
         self._info = _identity(stream.connection(), service)
+        self._stream: _native.ByteStream | None = stream
         self._is_closing = False
 
-        # The native stream closes when these two references are released.
-        self._stream: _native.ByteStream | None = stream
-        self._incoming: _native.Arrivals | None = stream.data()
-
-        self._readable: asyncio.Future[bool] | None = None
+        self._pending_read: _native.Operation[bytes] | None = None
+        # The part of a chunk that did not fit in the buffer of a BufferedProtocol.
+        self._unread: bytes | memoryview = b""
+        self._is_read_scheduled = False
         self._is_reading_paused = False
+        self._has_read_eof = False
 
         self._buffered_bytes = 0
-        self._is_writing_paused = False
         self._has_written_eof = False
-        self.set_write_buffer_limits()
 
-        self._call_soon(self._wait_for_data)
+        # As with a socket, a task that `connection_made` creates starts before any data arrives.
+        self._call_soon(self._schedule_read)
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """Returns `peer`, `peername`, `path` or `close_reason`, even after the stream is closed."""
-        self._update_info()
+        """Returns `peer`, `peername`, `path`, `stats` or `close_reason`, even after closing."""
+        if name in ("path", "stats", "close_reason"):
+            self._update_info()
         return self._info.get(name, default)
 
     def get_protocol(self) -> asyncio.BaseProtocol:
-        return self._protocol
+        protocol: asyncio.BaseProtocol = self._protocol
+        return protocol
 
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
-        self._protocol = cast(asyncio.Protocol, protocol)
+        self._protocol = protocol
 
     def is_reading(self) -> bool:
         return not self._is_reading_paused and not self._is_closing
@@ -94,7 +103,7 @@ class StreamTransport(asyncio.Transport):
 
     def resume_reading(self) -> None:
         self._is_reading_paused = False
-        self._call_soon(self._wait_for_data)
+        self._schedule_read()
 
     def write(self, data: Data) -> None:
         data = as_bytes(data)
@@ -108,7 +117,7 @@ class StreamTransport(asyncio.Transport):
             self._call_soon(self._flush)
 
         self._buffered_bytes += len(data)
-        self._apply_write_limits()
+        self._maybe_pause_protocol()
 
     def can_write_eof(self) -> bool:
         return True
@@ -121,21 +130,6 @@ class StreamTransport(asyncio.Transport):
     def get_write_buffer_size(self) -> int:
         return self._buffered_bytes
 
-    def get_write_buffer_limits(self) -> tuple[int, int]:
-        return self._low_water_bytes, self._high_water_bytes
-
-    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        if high is None:
-            high = HIGH_WATER_BYTES if low is None else low * HIGH_TO_LOW_RATIO
-        if low is None:
-            low = high // HIGH_TO_LOW_RATIO
-        if not high >= low >= 0:
-            raise ValueError(f"invalid write buffer limits: expected high ({high}) >= low ({low}) >= 0")
-
-        self._high_water_bytes: int = high
-        self._low_water_bytes: int = low
-        self._apply_write_limits()
-
     def is_closing(self) -> bool:
         return self._is_closing
 
@@ -143,48 +137,76 @@ class StreamTransport(asyncio.Transport):
         if self._stream is None or self._is_closing:
             return
 
+        self._update_info()
         self._is_closing = True
-        self._stream.write_eof()
-        if self._buffered_bytes == 0:
-            self._release(None)
+        self._call_soon(self._poll_close, self._stream.close())
 
     def abort(self) -> None:
-        self._abort(None)
+        # Libraries call this right after `close`, when a socket's drained data is in the kernel.
+        if self._is_closing and not self._protocol_paused:
+            self._release(None)
+        else:
+            self._force_close(None)
 
-    def _wait_for_data(self) -> None:
-        if self._incoming is not None and self._readable is None and self.is_reading():
-            self._readable = asyncio.ensure_future(self._incoming.wait())
-            self._readable.add_done_callback(self._on_readable)
+    def _schedule_read(self) -> None:
+        if not self._is_read_scheduled and not self._has_read_eof:
+            self._is_read_scheduled = True
+            self._call_soon(self._read)
 
-    def _on_readable(self, readable: asyncio.Future[bool]) -> None:
-        self._readable = None
-        if readable.cancelled():
+    def _read(self, _wakeup: object = None) -> None:
+        """Delivers at most one chunk, so that a fast peer cannot starve the event loop."""
+        self._is_read_scheduled = False
+        if self._stream is None or not self.is_reading():
             return
 
-        # If reading is paused, the next wait has the same result, so nothing is lost.
-        error = readable.exception()
-        if self._incoming is None or not self.is_reading():
-            return
-        if error is not None:
-            self._release(error)
-            return
+        if not self._unread:
+            self._pending_read = self._pending_read or self._stream.read()
+            try:
+                wakeup, data = self._pending_read.poll()
+            except Error as error:
+                self._release(error)
+                return
+
+            if wakeup is not None:
+                self._is_read_scheduled = True
+                wakeup.add_done_callback(self._read)
+                return
+
+            self._pending_read = None
+            self._unread = data
 
         try:
-            if readable.result():
-                self._protocol.data_received(self._incoming.take())
-                self._wait_for_data()
-            else:
-                self._incoming = None
-                if not self._protocol.eof_received():
-                    self.close()
-        except Exception as failure:  # noqa: BLE001 (the event loop reports it)
+            self._deliver()
+        except Exception as error:  # noqa: BLE001 (the event loop reports it)
             message = "the protocol failed to handle incoming data"
-            self._loop.call_exception_handler({"message": message, "exception": failure})
-            self._abort(failure)
+            self._loop.call_exception_handler({"message": message, "exception": error})
+            self._force_close(error)
+        else:
+            self._schedule_read()
+
+    def _deliver(self) -> None:
+        data = self._unread
+        self._unread = b""
+
+        if not data:
+            self._has_read_eof = True
+            if not self._protocol.eof_received():
+                self.close()
+        elif isinstance(self._protocol, asyncio.BufferedProtocol):
+            with memoryview(self._protocol.get_buffer(len(data))).cast("B") as buffer:
+                size = min(len(buffer), len(data))
+                buffer[:size] = data[:size]
+            if size == 0:
+                raise RuntimeError("get_buffer() returned an empty buffer")
+
+            self._unread = memoryview(data)[size:]
+            self._protocol.buffer_updated(size)
+        else:
+            self._protocol.data_received(bytes(data))
 
     def _flush(self) -> None:
-        """Starts to wait for the buffered data. One such wait is pending while there is any."""
-        if self._stream is not None:
+        """Starts to wait for the buffered data. After `close`, `_poll_close` waits instead."""
+        if self._stream is not None and not self._is_closing:
             self._stream.flush().add_done_callback(partial(self._on_flushed, self._buffered_bytes))
 
     def _on_flushed(self, size: int, flushed: asyncio.Future[None]) -> None:
@@ -196,20 +218,28 @@ class StreamTransport(asyncio.Transport):
         self._buffered_bytes -= size
         if self._buffered_bytes > 0:
             self._flush()
-        elif self._is_closing:
+
+        self._maybe_resume_protocol()
+
+    def _poll_close(self, closing: _native.Operation[None], _wakeup: object = None) -> None:
+        if self._stream is None:
+            return
+
+        try:
+            wakeup, _ = closing.poll()
+        except Error as error:
+            self._release(error)
+            return
+
+        if wakeup is None:
+            self._buffered_bytes = 0
+            self._maybe_resume_protocol()
             self._release(None)
+        else:
+            wakeup.add_done_callback(partial(self._poll_close, closing))
 
-        self._apply_write_limits()
-
-    def _apply_write_limits(self) -> None:
-        if self._is_writing_paused and self._buffered_bytes <= self._low_water_bytes:
-            self._is_writing_paused = False
-            self._protocol.resume_writing()
-        elif not self._is_writing_paused and self._buffered_bytes > self._high_water_bytes:
-            self._is_writing_paused = True
-            self._protocol.pause_writing()
-
-    def _abort(self, error: Exception | None) -> None:
+    def _force_close(self, error: Exception | None) -> None:
+        """Aborts the stream. asyncio's TLS layer calls this method by name."""
         if self._stream is not None:
             self._stream.abort()
             self._release(error)
@@ -226,9 +256,7 @@ class StreamTransport(asyncio.Transport):
         self._is_closing = True
         self._buffered_bytes = 0
         self._stream = None
-        self._incoming = None
-        if self._readable is not None and not self._loop.is_closed():
-            self._readable.cancel()
+        self._pending_read = None
 
         self._call_soon(self._protocol.connection_lost, error)
 
@@ -238,7 +266,8 @@ class StreamTransport(asyncio.Transport):
 
         connection = self._stream.connection()
         self._info["path"] = PathInfo(*connection.path())
-        if reason := connection.close_reason:
+        self._info["stats"] = ConnectionStats(*connection.stats())
+        if not self._is_closing and (reason := connection.close_reason):
             self._info["close_reason"] = reason
 
     def _call_soon(self, callback: Callable[..., None], *arguments: object) -> None:
@@ -257,4 +286,4 @@ def _identity(connection: _native.Connection, service: str) -> dict[str, object]
     )
 
     # Code that was written for TCP expects `peername` to be a pair of a host and a port.
-    return {"peer": peer, "peername": (peer.name, service)}
+    return {"peer": peer, "peername": (peer.name, _Service(service))}

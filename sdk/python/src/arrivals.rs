@@ -1,42 +1,22 @@
-//! Cancel-safe queues for incoming connections, streams, data and events.
-//!
-//! `asyncio` can cancel a task after the future it is awaiting has already completed, in which case
-//! the result is lost. To avoid this, the future only signals that an item is available. The item
-//! stays in the queue until Python calls [`Arrivals::take`]. That call is synchronous, so the task
-//! cannot be canceled before it receives the item.
+//! Cancel-safe sequences of incoming connections, streams, data and events.
 
-use std::future::pending;
-use std::pin::Pin;
-use std::sync::Arc;
-
-use meetpoint_bindings::{Failure, runtime};
-use parking_lot::Mutex;
-use pyo3::IntoPyObjectExt;
+use meetpoint_bindings::Failure;
 use pyo3::prelude::*;
-use tokio::sync::Mutex as Turn;
 
-use crate::futures::{Make, future};
+use crate::futures::{Make, make};
+use crate::operation::{Operation, drop_in_runtime};
 
 /// The next item of [`Arrivals`], or `None` at the end.
 pub(crate) type Next = Result<Option<Make>, Failure>;
 
 /// Something has arrived.
 pub(crate) fn arrival(what: impl for<'py> IntoPyObject<'py> + Send + 'static) -> Next {
-    Ok(Some(Box::new(|py| what.into_py_any(py))))
+    Ok(Some(make(what)))
 }
 
-type Waiting = Pin<Box<dyn Future<Output = Next> + Send>>;
-
-/// A sequence of items that Python takes one at a time.
+/// A sequence of items that Python takes one at a time. It buffers nothing itself.
 #[pyclass(frozen)]
-pub(crate) struct Arrivals(Arc<Inner>);
-
-struct Inner {
-    next: Box<dyn Fn() -> Waiting + Send + Sync>,
-    arrived: Mutex<Option<Make>>,
-    /// Serialises the tasks that wait at the same time.
-    turn: Turn<()>,
-}
+pub(crate) struct Arrivals(Option<Box<dyn Fn() -> Operation + Send + Sync>>);
 
 impl Arrivals {
     /// Dropping the future of `next` must lose nothing.
@@ -45,45 +25,23 @@ impl Arrivals {
         S: Clone + Send + Sync + 'static,
         F: Future<Output = Next> + Send + 'static,
     {
-        let next = Box::new(move || Box::pin(next(source.clone())) as Waiting);
-        Self(Arc::new(Inner { next, arrived: Mutex::default(), turn: Turn::default() }))
-    }
-}
-
-impl Inner {
-    async fn wait(&self) -> Result<bool, Failure> {
-        let _turn = self.turn.lock().await;
-        if self.arrived.lock().is_some() {
-            return Ok(true);
-        }
-        let next = (self.next)().await?;
-        let is_there = next.is_some();
-        *self.arrived.lock() = next;
-        Ok(is_there)
-    }
-}
-
-impl Drop for Inner {
-    /// Python drops this in a thread of its own, and what has arrived may have to tell its sender that nobody took it. That needs
-    /// the runtime.
-    fn drop(&mut self) {
-        let _context = runtime().map(|runtime| runtime.enter());
-        drop(self.arrived.lock().take());
-        self.next = Box::new(|| Box::pin(pending()) as Waiting);
+        Self(Some(Box::new(move || {
+            let item = next(source.clone());
+            Operation::with_conversion(async { Ok(item.await?.unwrap_or_else(|| make(None::<()>))) })
+        })))
     }
 }
 
 #[pymethods]
 impl Arrivals {
-    /// Waits until there is something to take. `False`: nothing will come any more.
-    fn wait<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let inner = Arc::clone(&self.0);
-        future(py, async move { inner.wait().await })
+    /// Returns an operation that results in the next item, or in `None` at the end.
+    fn next(&self) -> Option<Operation> {
+        self.0.as_ref().map(|next| next())
     }
+}
 
-    /// The item that has arrived. After `None` wait again: another task may have been quicker.
-    fn take(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
-        let arrived = self.0.arrived.lock().take();
-        arrived.map(|arrival| arrival(py)).transpose()
+impl Drop for Arrivals {
+    fn drop(&mut self) {
+        drop_in_runtime(self.0.take());
     }
 }

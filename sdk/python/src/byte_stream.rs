@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meetpoint_bindings as bindings;
+use meetpoint_bindings::{self as bindings, Failure, Kind};
 use pyo3::prelude::*;
 
 use crate::arrivals::{Arrivals, arrival};
 use crate::connection::Connection;
 use crate::futures::future;
+use crate::operation::Operation;
 
-/// The stream below an `asyncio` transport. It closes when Python drops it and its [`Arrivals`].
+/// The stream below an `asyncio` transport. It closes when Python drops it and its reads.
 #[pyclass(frozen)]
 pub(crate) struct ByteStream(pub(crate) Arc<bindings::ByteStream>);
 
@@ -20,12 +21,10 @@ impl ByteStream {
         Connection(self.0.connection().clone())
     }
 
-    /// Returns the incoming data, in chunks.
-    fn data(&self) -> Arrivals {
-        Arrivals::new(Arc::clone(&self.0), async |stream| {
-            let data = stream.read_some().await?;
-            if data.is_empty() { Ok(None) } else { arrival(data) }
-        })
+    /// Reads the next chunk, which is empty at EOF.
+    fn read(&self) -> Operation {
+        let stream = Arc::clone(&self.0);
+        Operation::new(async move { stream.read_some().await })
     }
 
     /// Queues data, which is sent even if the event loop stops. `flush` reports any error.
@@ -40,6 +39,12 @@ impl ByteStream {
 
     fn write_eof(&self) {
         drop(self.0.shutdown());
+    }
+
+    /// Closes the stream, even if the event loop stops. The operation waits for the delivery.
+    fn close(&self) -> Operation {
+        let closing = bindings::runtime().map(|runtime| runtime.spawn(Arc::clone(&self.0).close()));
+        Operation::new(async { closing?.await.map_err(|error| Failure::new(Kind::Internal, error))? })
     }
 
     fn abort(&self) {

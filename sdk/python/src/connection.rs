@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meetpoint::{ConnectionError, PathInfo};
-use meetpoint_bindings::{self as bindings, Failure};
+use meetpoint_bindings::{self as bindings, Failure, runtime};
 use pyo3::prelude::*;
 use tokio::sync::Mutex;
 
 use crate::arrivals::{Arrivals, arrival};
 use crate::close_reason;
 use crate::futures::{exception, future};
+use crate::operation::Operation;
 
 /// A path: its kind, the remote address, the round trip, and the time until it was found. Times are seconds.
 type Path = (&'static str, String, f64, f64);
@@ -65,9 +66,18 @@ impl Connection {
         self.0.reason().and_then(close_reason::peer_close)
     }
 
-    #[getter]
-    fn relay_limit(&self) -> Option<&'static str> {
-        self.0.stats().relay_limit.map(meetpoint::RelayLimit::flag)
+    /// Returns the fields of `ConnectionStats` in Python.
+    fn stats(&self) -> (f64, u64, u64, u64, u64, u64, Option<&'static str>) {
+        let stats = self.0.stats();
+        (
+            stats.rtt.as_secs_f64(),
+            stats.sent_packets,
+            stats.lost_packets,
+            stats.sent_bytes,
+            stats.received_bytes,
+            stats.dropped_datagrams,
+            stats.relay_limit.map(meetpoint::RelayLimit::flag),
+        )
     }
 
     fn path(&self) -> Path {
@@ -88,17 +98,17 @@ impl Connection {
         })
     }
 
-    fn open_bi<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+    fn open_bi(&self) -> Operation {
         let connection = self.0.clone();
-        future(py, async move {
+        Operation::new(async move {
             let (send, recv) = connection.open_bi().await.map_err(on(&connection))?;
             Ok((Sender::new(send, &connection), Receiver::new(recv, &connection)))
         })
     }
 
-    fn open_uni<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+    fn open_uni(&self) -> Operation {
         let connection = self.0.clone();
-        future(py, async move {
+        Operation::new(async move {
             Ok(Sender::new(connection.open_uni().await.map_err(on(&connection))?, &connection))
         })
     }
@@ -162,18 +172,24 @@ impl Sender {
     fn new(stream: meetpoint::SendStream, connection: &meetpoint::Connection) -> Self {
         Self(bindings::Sender::new(stream, connection))
     }
+
+    /// Fails in a forked child, which must not lock the connection of its parent.
+    fn usable(&self, py: Python<'_>) -> PyResult<&bindings::Sender> {
+        runtime().map_err(|failure| exception(py, failure))?;
+        Ok(&self.0)
+    }
 }
 
 #[pymethods]
 impl Sender {
     // The order of the calls counts, so each begins here, and not in the future.
 
-    fn write<'py>(&self, py: Python<'py>, data: &[u8]) -> PyResult<Bound<'py, PyAny>> {
-        future(py, self.0.write(Bytes::copy_from_slice(data)))
+    fn write(&self, py: Python<'_>, data: &[u8]) -> PyResult<Operation> {
+        Ok(Operation::new(self.usable(py)?.write(Bytes::copy_from_slice(data))))
     }
 
-    fn finish<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        future(py, self.0.finish())
+    fn finish(&self, py: Python<'_>) -> PyResult<Operation> {
+        Ok(Operation::new(self.usable(py)?.finish()))
     }
 
     fn stopped<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {

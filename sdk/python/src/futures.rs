@@ -12,12 +12,18 @@ use parking_lot::Mutex;
 use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyBaseException;
 use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
 use tokio::task::AbortHandle;
 
 use crate::{close_reason, python_thread};
 
 /// Makes a Python object, where Python may be used.
 pub(crate) type Make = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>;
+
+/// Defers the conversion of `value` until Python may be used.
+pub(crate) fn make(value: impl for<'py> IntoPyObject<'py> + Send + 'static) -> Make {
+    Box::new(|py| value.into_py_any(py))
+}
 
 /// An exception of `meetpoint.errors`.
 pub(crate) struct Exception {
@@ -124,25 +130,41 @@ where
     T: for<'any> IntoPyObject<'any> + Send + 'static,
 {
     let runtime = runtime().map_err(|failure| exception(py, failure))?;
-    python_thread::start()?;
-    let event_loop = py.import("asyncio")?.call_method0("get_running_loop")?;
-    let future = event_loop.call_method0("create_future")?;
-    let (to_loop, to_future) = (event_loop.unbind(), future.clone().unbind());
+    let (promise, future) = Promise::new(py)?;
+
     let task = runtime.spawn(async move {
         let outcome = AssertUnwindSafe(work).catch_unwind().await;
         let outcome = outcome.unwrap_or_else(|panic| Err(Failure::panicked(panic.as_ref()).into()));
-        let make: Make = Box::new(|py| match outcome {
-            Ok(value) => value.into_py_any(py),
-            Err(error) => Err(exception(py, error)),
-        });
-        let result = FutureResult { future: to_future, make: Mutex::new(Some(make)) };
-        python_thread::send(Box::new(move |py| {
-            // The call fails if the loop is closed. Then nobody waits any more.
-            let _ = to_loop.call_method1(py, "call_soon_threadsafe", (result,));
-        }));
+        promise.resolve(Box::new(|py| outcome.map_err(|error| exception(py, error))?.into_py_any(py)));
     });
     future.call_method1("add_done_callback", (Abort(task.abort_handle()),))?;
     Ok(future)
+}
+
+/// Completes an `asyncio` future from any thread.
+pub(crate) struct Promise {
+    event_loop: Py<PyAny>,
+    future: Py<PyAny>,
+}
+
+impl Promise {
+    /// Creates a future in the running event loop.
+    pub(crate) fn new(py: Python<'_>) -> PyResult<(Self, Bound<'_, PyAny>)> {
+        static GET_RUNNING_LOOP: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+
+        python_thread::start()?;
+        let event_loop = GET_RUNNING_LOOP.import(py, "asyncio", "get_running_loop")?.call0()?;
+        let future = event_loop.call_method0("create_future")?;
+        Ok((Self { event_loop: event_loop.unbind(), future: future.clone().unbind() }, future))
+    }
+
+    pub(crate) fn resolve(self, make: Make) {
+        let result = FutureResult { future: self.future, make: Mutex::new(Some(make)) };
+        python_thread::send(Box::new(move |py| {
+            // The call fails if the loop is closed. Then nobody waits any more.
+            let _ = self.event_loop.call_method1(py, "call_soon_threadsafe", (result,));
+        }));
+    }
 }
 
 /// Sets the result of a future, in its event loop.

@@ -1,8 +1,8 @@
 //! The native extension module of the `meetpoint` Python package.
 //!
-//! Every asynchronous function returns an `asyncio` future, and canceling the future cancels the
-//! operation. Items received from peers are buffered until Python retrieves them (see `arrivals`),
-//! so canceling a task does not lose data.
+//! Reads, writes and other calls that are often ready return an operation, which Python polls on its
+//! own thread (see `operation`). Other asynchronous functions run on the Tokio runtime and return an
+//! `asyncio` future (see `futures`). Canceling that future cancels the work.
 //!
 //! Anything that is easier to do in Python, such as line reading, iteration and user documentation,
 //! belongs in the Python code in `sdk/python/meetpoint`.
@@ -17,6 +17,7 @@ mod futures;
 mod lease;
 mod logs;
 mod node;
+mod operation;
 mod passes;
 mod python_thread;
 mod reply;
@@ -48,6 +49,8 @@ mod _native {
     use crate::logs::{Job, Log};
     #[pymodule_export]
     use crate::node::{Endpoint, start};
+    #[pymodule_export]
+    use crate::operation::Operation;
     #[pymodule_export]
     use crate::passes::new_key;
     #[pymodule_export]

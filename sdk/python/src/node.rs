@@ -84,6 +84,10 @@ impl Endpoint {
         self.0.node.undelivered().iter().map(ToString::to_string).collect()
     }
 
+    fn explain(&self, peer: &str) -> String {
+        self.0.node.explain(peer)
+    }
+
     fn membership(&self) -> Option<String> {
         self.0.node.membership()
     }

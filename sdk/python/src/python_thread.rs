@@ -8,11 +8,11 @@
 //! This module replaces the `pyo3-async-runtimes` crate, which crashes if the program exits while a
 //! task is still pending.
 
-use std::io;
 use std::iter::once;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{Builder, JoinHandle};
+use std::{io, mem};
 
 use meetpoint_bindings::{leave_all, runtime};
 use parking_lot::{Mutex, MutexGuard};
@@ -49,7 +49,8 @@ pub(crate) fn start() -> io::Result<()> {
 /// Runs a callback on the thread. Nothing happens if the interpreter is ending.
 pub(crate) fn send(callback: Callback) {
     if let Some(thread) = &*thread() {
-        let _ = thread.callbacks.send(callback);
+        // Dropping a rejected callback could run Python's finalizers while the caller holds locks.
+        mem::forget(thread.callbacks.send(callback));
     }
 }
 

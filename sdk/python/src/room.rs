@@ -5,16 +5,27 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meetpoint::RoomMember;
-use meetpoint_bindings::{self as bindings, Kind};
+use meetpoint_bindings::{self as bindings, Failure, Kind};
 use pyo3::prelude::*;
 
-use crate::arrivals::{Arrivals, arrival};
+use crate::arrivals::Arrivals;
+use crate::futures::make;
+use crate::operation::Operation;
 
 /// The fields of `RoomMember` in Python.
 type Fields = (String, String, Option<String>, Vec<String>, BTreeMap<String, String>);
 
 fn fields(member: RoomMember) -> Fields {
     (member.id.to_string(), member.name, member.owner, member.tags, member.metadata)
+}
+
+/// Converts an event. Leaving the room is the regular end of the events.
+fn event(next: Result<(bool, RoomMember), Failure>) -> Result<Option<(bool, Fields)>, Failure> {
+    match next {
+        Ok((joined, member)) => Ok(Some((joined, fields(member)))),
+        Err(failure) if failure.kind == Kind::NodeEnded => Ok(None),
+        Err(failure) => Err(failure),
+    }
 }
 
 /// A room that this node is in.
@@ -27,18 +38,19 @@ impl Room {
         self.0.members().into_iter().map(fields).collect()
     }
 
-    fn member(&self, id: &str) -> Option<Fields> {
-        let id: meetpoint::NodeId = id.parse().ok()?;
-        self.0.members().into_iter().find(|member| member.id == id).map(fields)
+    /// Starts a loop over the events, which lasts until Python drops the result.
+    fn events(&self) -> Arrivals {
+        Arrivals::new(Arc::new(self.0.events()), async |events| Ok(event(events.next().await)?.map(make)))
     }
 
-    /// The room's events: whether a member is in the room now, and that member.
-    fn events(&self) -> Arrivals {
-        Arrivals::new(Arc::clone(&self.0), async |room| match room.next().await {
-            Ok((joined, member)) => arrival((joined, fields(member))),
-            Err(failure) if failure.kind == Kind::NodeEnded => Ok(None),
-            Err(failure) => Err(failure),
-        })
+    fn next(&self) -> Operation {
+        let room = Arc::clone(&self.0);
+        Operation::new(async move { event(room.next().await) })
+    }
+
+    fn next_joined(&self) -> Operation {
+        let room = Arc::clone(&self.0);
+        Operation::new(async move { room.next_joined().await.map(fields) })
     }
 
     fn leave(&self) {

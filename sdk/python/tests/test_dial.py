@@ -163,8 +163,31 @@ class Streams(TwoNodes):
         self.assertIs(caught.exception.close_reason, CloseReason.CLOSED_BY_PEER)
         self.assertIs(writer.get_extra_info("close_reason"), CloseReason.CLOSED)
 
+    async def test_statistics_and_the_explanation_describe_the_stream(self) -> None:
+        _, writer = await self.dial()
+        reader, accepted = await self.accept()
+        self.assertIn(writer.get_extra_info("path").kind, self.dialer.explain("acceptor"))
+
+        writer.write(PAYLOAD)
+        writer.close()
+        await asyncio.gather(writer.wait_closed(), self.expect_payload(reader))
+
+        stats = writer.get_extra_info("stats")
+        self.assertTrue(stats.sent_bytes > len(PAYLOAD) > stats.received_bytes, stats)
+        self.assertGreater(stats.sent_packets, stats.lost_packets)
+        self.assertGreater(accepted.get_extra_info("stats").received_bytes, len(PAYLOAD))
+
 
 class Delivery(TwoNodes):
+    async def test_abort_after_close_keeps_drained_data(self) -> None:
+        _, writer = await self.dial()
+        reader, _ = await self.accept()
+
+        writer.write(b"goodbye")
+        writer.close()
+        writer.transport.abort()
+        self.assertEqual(await reader.read(), b"goodbye")
+
     async def test_queued_data_arrives_after_exit(self) -> None:
         await self.expect_payload_from_child("Node")
 
@@ -271,6 +294,10 @@ class Listeners(TwoNodes):
 
 
 class Errors(TwoNodes):
+    async def test_invalid_root_certificates_are_rejected(self) -> None:
+        with self.assertRaisesRegex(meetpoint.StartError, "PEM"):
+            await node("wary", port_mapping=False, root_certificates="roots.txt").start()
+
     async def test_dial_raises_the_errors_of_a_socket(self) -> None:
         with self.assertRaises(ConnectionRefusedError) as caught:
             await self.dialer.dial("nobody", "test")

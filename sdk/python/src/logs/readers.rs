@@ -72,29 +72,15 @@ pub(super) fn jobs(group: Group) -> Arrivals {
     Arrivals::new(Arc::new(Turn::new(group)), async |group| {
         let job = match group.lock().await.next().await {
             Err(LogError::NodeEnded) => return Ok(None),
-            job => job.map(|job| Untaken(Some(job))),
+            job => job,
         };
         let make: Make = Box::new(move |py| {
-            let mut untaken = job.map_err(|error| exception(py, error))?;
-            let job = untaken.0.take();
-            let described = job.as_ref().map(|job| (fields(job), job.failures())).into_py_any(py)?;
-            (described, Job(Mutex::new(job))).into_py_any(py)
+            let job = job.map_err(|error| exception(py, error))?;
+            let described = (fields(&job), job.failures()).into_py_any(py)?;
+            (described, Job(Mutex::new(Some(job)))).into_py_any(py)
         });
         Ok(Some(make))
     })
-}
-
-/// A job that Python has not seen. If it never does, that is no failure of the entry.
-struct Untaken(Option<logs::Job>);
-
-impl Drop for Untaken {
-    fn drop(&mut self) {
-        give_back(self.0.take());
-    }
-}
-
-fn give_back(job: Option<logs::Job>) {
-    drop(job.map(|job| job.retry_after(Duration::ZERO)));
 }
 
 /// The handle by which Python settles a job. Only the first settlement counts, and it is sent even if its future is cancelled.
@@ -137,6 +123,8 @@ impl Job {
 
     /// Has the entry given out again at once, without waiting for the server.
     fn give_back(&self) {
-        give_back(self.0.lock().take());
+        if let Some(job) = self.0.lock().take() {
+            drop(job.retry_after(Duration::ZERO));
+        }
     }
 }
