@@ -1,0 +1,76 @@
+"""Serves an ASGI application, such as FastAPI, to peers. Requires the `uvicorn` package."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from socket import socket
+from typing import cast
+
+import uvicorn
+
+from .listener import Listener
+from .node import Node
+
+__all__ = ["Server"]
+
+
+class Server(uvicorn.Server):
+    """A uvicorn server that listens on a service of a node instead of a TCP port.
+
+    Run it with `await server.serve()`. It shuts down gracefully on SIGINT or SIGTERM, when you set
+    `should_exit`, or when the node leaves. `request.state.peer` is the caller's `PeerIdentity`.
+    """
+
+    def __init__(self, node: Node, service: str, config: uvicorn.Config) -> None:
+        super().__init__(config)
+        self._node = node
+        self._service = service
+        self._listener: Listener | None = None
+
+    async def serve(self, sockets: list[socket] | None = None) -> None:
+        """Serves peers, and also any listening `sockets`, until the server shuts down."""
+        try:
+            await super().serve(sockets)
+        finally:
+            if self._listener is not None:
+                self._listener.close()
+
+    async def startup(self, sockets: list[socket] | None = None) -> None:
+        # An empty list keeps uvicorn from opening its default TCP port.
+        await super().startup(sockets or [])
+        if not self.started:
+            return
+
+        try:
+            self._listener = await self._node.create_server(
+                lambda: _Handover(self), self._service, ssl=self.config.ssl
+            )
+        except Exception:
+            await self.shutdown(sockets)
+            raise
+
+        self.servers.append(cast(asyncio.Server, self._listener))
+        logger = logging.getLogger("uvicorn.error")
+        logger.info("Uvicorn running on service %s of node %s", self._service, self._node.name)
+
+    async def on_tick(self, counter: int) -> bool:
+        is_serving = self._listener is not None and self._listener.is_serving()
+        return await super().on_tick(counter) or not is_serving
+
+
+class _Handover(asyncio.Protocol):
+    """Replaces itself with uvicorn's protocol, which needs the peer's identity for its state."""
+
+    def __init__(self, server: Server) -> None:
+        self._server = server
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        server = self._server
+        state = {"peer": transport.get_extra_info("peer"), **server.lifespan.state}
+        create: Callable[..., asyncio.Protocol] = server.config.http_protocol_class
+        protocol = create(config=server.config, server_state=server.server_state, app_state=state)
+
+        transport.set_protocol(protocol)
+        protocol.connection_made(transport)
