@@ -1,0 +1,29 @@
+"""Type-checks every Python program in the guides against the installed package."""
+
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+DOCS = Path(__file__).resolve().parents[3] / "docs"
+PROGRAM = re.compile(r"(?:<!-- file: (\S+) -->\n)?```python\n(.*?)```", re.DOTALL)
+
+
+class Guides(unittest.TestCase):
+    def test_programs_pass_mypy(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            for page in [*DOCS.glob("guides/*.md"), *DOCS.glob("addons/*.md")]:
+                for number, (name, source) in enumerate(PROGRAM.findall(page.read_text())):
+                    # Programs import each other by name, so the names must be unique.
+                    with Path(directory, name or f"{page.stem}_{number}.py").open("x") as file:
+                        file.write(source)
+
+            # The examples may omit annotations, but the bodies of their functions are checked.
+            flags = ["--strict", "--allow-untyped-defs", "--allow-untyped-calls"]
+            subprocess.run([sys.executable, "-m", "mypy", *flags, "."], cwd=directory, check=True)
+
+
+if __name__ == "__main__":
+    unittest.main()
