@@ -28,8 +28,12 @@ ENV SQLX_OFFLINE=true CARGO_TARGET_DIR=/target
 # Assembles the root file system in /image, including the libraries listed by ldd. nsswitch.conf
 # configures the C library to check /etc/hosts before DNS. The CA certificates are needed by nodes
 # that do not pin a fingerprint. /data is copied separately because it has a different owner.
+#
+# jemalloc aborts if the kernel's pages are larger than those it was built for. ARM kernels use up
+# to 64 KiB, so the page size of the build machine is not a safe default there.
 RUN set -eu; \
     binary=${BINARY:-/target/$PROFILE/meetpoint}; \
+    [ -n "$BINARY" ] || [ "$(uname -m)" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16; \
     [ -n "$BINARY" ] || cargo rustc --locked --profile "$PROFILE" --features jemalloc --package meetpoint-cli --bin meetpoint \
         -- -C link-arg=-Wl,-z,pack-relative-relocs; \
     mkdir -p /image/usr/local/bin /image/etc/ssl/certs /empty; \
