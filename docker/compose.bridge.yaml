@@ -1,5 +1,5 @@
-# Runs the server on a bridge network with published ports. Use this file if host networking is not
-# available, for example with Docker Desktop.
+# Runs a public server on a bridge network with published ports. Use this file on a Linux server
+# where host networking is not available.
 #
 #   MEETPOINT_EXTERNAL_IP=203.0.113.10 docker compose --file docker/compose.bridge.yaml up --detach
 #
@@ -7,16 +7,22 @@
 # inside the container. Nodes use this address to reach the relay, and setting it makes the cluster
 # public. The server uses port 8080. For port 443 and a trusted certificate, use compose.https.yaml.
 #
+# For a new installation, first set the project name as described in compose.yaml.
+#
 # This setup has some drawbacks compared to host networking. All relay allocations share four ports
 # (see "Sharing a few ports" in docs/guides/relay.md). The server has a single address, so it relies
 # on other nodes to test whether a node is publicly reachable. Clients on this machine appear to
-# come from the bridge's gateway address, although remote clients keep their real addresses.
+# come from the bridge's gateway address.
+#
+# Do not use this file with Docker Desktop, which hides the addresses of all clients from the
+# server. See "Docker Desktop" in docs/guides/deployment.md instead.
 services:
   server:
     image: ${MEETPOINT_IMAGE:-meetpoint}
     build:
       context: ..
       dockerfile: docker/Dockerfile
+    container_name: ${MEETPOINT_CONTAINER:-meetpoint}
     environment:
       MEETPOINT_EXTERNAL_IP: ${MEETPOINT_EXTERNAL_IP:?the public address of this machine}
       MEETPOINT_SEEDS: main@${MEETPOINT_EXTERNAL_IP}:8080

@@ -5,6 +5,8 @@
 #   docker compose --file docker/compose.cluster.yaml up --detach
 #   docker compose --file docker/compose.cluster.yaml exec a meetpoint servers
 #   docker compose --file docker/compose.cluster.yaml kill a  # another server takes over within seconds
+#
+# For a new installation, first set the project name as described in compose.yaml.
 x-server: &server
   image: ${MEETPOINT_IMAGE:-meetpoint}
   build:
@@ -21,6 +23,7 @@ x-environment: &environment
   MEETPOINT_SEEDS: a@172.30.79.2:8080,b@172.30.79.3:8080,c@172.30.79.4:8080
   MEETPOINT_RAFT_SECRET_FILE: /run/secrets/servers-secret
 
+# The volumes use the long syntax, because Compose reads `a:/data` as a path on a Windows drive.
 services:
   a:
     <<: *server
@@ -28,21 +31,21 @@ services:
       <<: *environment
       MEETPOINT_RAFT_ADDR: 172.30.79.2:8081
     networks: {servers: {ipv4_address: 172.30.79.2}}
-    volumes: ["a:/data"]
+    volumes: [{type: volume, source: a, target: /data}]
   b:
     <<: *server
     environment:
       <<: *environment
       MEETPOINT_RAFT_ADDR: 172.30.79.3:8081
     networks: {servers: {ipv4_address: 172.30.79.3}}
-    volumes: ["b:/data"]
+    volumes: [{type: volume, source: b, target: /data}]
   c:
     <<: *server
     environment:
       <<: *environment
       MEETPOINT_RAFT_ADDR: 172.30.79.4:8081
     networks: {servers: {ipv4_address: 172.30.79.4}}
-    volumes: ["c:/data"]
+    volumes: [{type: volume, source: c, target: /data}]
 
 networks:
   servers:

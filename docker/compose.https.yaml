@@ -3,6 +3,8 @@
 #
 #   MEETPOINT_PUBLIC=turn.example.org:443 docker compose --file docker/compose.https.yaml up --detach
 #
+# For a new installation, first set the project name as described in compose.yaml.
+#
 # By requesting a certificate, you accept the certificate authority's terms of service.
 #
 # All other settings come from compose.yaml, which must be in the same directory. The container uses

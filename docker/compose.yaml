@@ -1,11 +1,22 @@
-# Runs the server with host networking. Run this command from the repository root. It builds the
-# `meetpoint` image first, unless you have already built or loaded it:
+# Runs the server with host networking. Run these commands from the repository root.
+#
+# For a new installation, first set the project name, so that no other project in a directory named
+# `docker` shares the data volume. Skip this for an existing installation, because a different name
+# selects a different, empty volume. For the same reason, this file must not set `name`.
+#
+#   echo COMPOSE_PROJECT_NAME=meetpoint >>docker/.env
+#
+# Start the server. This builds the `meetpoint` image, unless you have already built or loaded it:
 #
 #   docker compose --file docker/compose.yaml up --detach
 #
 # If the image exists, you can also start the server without Compose:
 #
 #   docker run --detach --name meetpoint --network host --restart unless-stopped --volume meetpoint:/data meetpoint
+#
+# With Docker Desktop, publish the ports instead:
+#
+#   docker run --detach --name meetpoint --publish 8080:8080 --publish 3478-3479:3478-3479/udp --volume meetpoint:/data meetpoint
 #
 # Once the server is running, print the admin token (for http://127.0.0.1:8080/docs) and the join
 # token (for nodes):
