@@ -305,4 +305,5 @@ def main():
     print("a client of asyncapi.yaml works through the contract")
 
 
-main()
+if __name__ == "__main__":
+    main()
