@@ -1,12 +1,31 @@
-// The parts of Node.js that index.node.ts uses. `@types/node` would also declare the globals of
+// The parts of Node.js that this package uses. `@types/node` would also declare the globals of
 // Node.js for the files that must run in a browser.
 
+declare module "node:fs" {
+  export function existsSync(file: string): boolean;
+}
+
 declare module "node:fs/promises" {
-  export function readFile(file: URL): Promise<Uint8Array<ArrayBuffer>>;
+  export function readFile(file: string | URL): Promise<Uint8Array<ArrayBuffer>>;
 }
 
 declare module "node:module" {
-  export function createRequire(parent: string): (name: string) => unknown;
+  export interface Require {
+    (name: string): unknown;
+    resolve: { paths(name: string): string[] };
+  }
+
+  const Module: { createRequire(parent: string): Require };
+  export default Module;
+}
+
+declare module "node:path" {
+  const path: {
+    dirname(file: string): string;
+    isAbsolute(file: string): boolean;
+    join(...parts: string[]): string;
+  };
+  export default path;
 }
 
 declare module "node:process" {
@@ -22,6 +41,10 @@ declare module "node:process" {
 
 declare module "node:timers/promises" {
   export function setImmediate(): Promise<void>;
+}
+
+declare module "node:url" {
+  export function fileURLToPath(url: string): string;
 }
 
 declare module "node:worker_threads" {

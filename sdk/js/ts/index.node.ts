@@ -1,13 +1,13 @@
 // The entry point for Node.js, which prefers the native addon and falls back to WebAssembly.
 
 import { readFile } from "node:fs/promises";
-import { createRequire } from "node:module";
 import process from "node:process";
 import { setImmediate } from "node:timers/promises";
 import { isMainThread } from "node:worker_threads";
 
 import { Bridge, type Notify, type Session } from "./bridge.js";
 import { MeetpointError } from "./errors.js";
+import { findInstallation, nodeRequire } from "./installation.js";
 import { type LoadOptions, type Loaded, setLoader } from "./load.js";
 import { loadWasm } from "./wasm.js";
 
@@ -37,17 +37,19 @@ setLoader(async (options) => {
   try {
     return loadNative();
   } catch (error) {
+    const fallback = await loadFallback(options);
     process.emitWarning(
       `Meetpoint could not load its native addon (${String(error).split("\n")[0]}), so it uses ` +
-        "WebAssembly and relays all connections. Set MEETPOINT_BACKEND=wasm to hide this warning.",
+        "WebAssembly and relays all connections. The server then needs --admit-relayed or an " +
+        "allowed origin, and a certificate that Node.js trusts (see NODE_EXTRA_CA_CERTS). " +
+        "Set MEETPOINT_BACKEND=wasm to hide this warning.",
     );
-    return loadFallback(options);
+    return fallback;
   }
 });
 
 function loadNative(): Loaded {
-  const file = `./native/${process.platform}-${process.arch}.node`;
-  const addon = createRequire(import.meta.url)(file) as Addon;
+  const addon = nodeRequire()(findInstallation().addon) as Addon;
 
   const open = (notify: Notify) => {
     const session = new addon.Session(notify);
@@ -59,12 +61,13 @@ function loadNative(): Loaded {
 }
 
 async function loadFallback({ wasm, log }: LoadOptions): Promise<Loaded> {
+  const source = wasm ?? (await readFile(findInstallation().wasm));
+
   // Node.js has a global WebSocket since version 22.
   if (typeof WebSocket === "undefined") {
     Object.assign(globalThis, { WebSocket: webSocketClass() });
   }
 
-  const source = wasm ?? new URL("./meetpoint.wasm", import.meta.url);
   const isFile = source instanceof URL && source.protocol === "file:";
   return loadWasm(isFile ? await readFile(source) : source, log);
 }
@@ -72,7 +75,7 @@ async function loadFallback({ wasm, log }: LoadOptions): Promise<Loaded> {
 function webSocketClass(): WsClient {
   let Client: WsClient;
   try {
-    Client = createRequire(import.meta.url)("ws") as WsClient;
+    Client = nodeRequire()("ws") as WsClient;
   } catch (cause) {
     const message = "this version of Node.js has no WebSocket; run `npm install ws`, or use Node.js 22";
     throw new MeetpointError("start", message, { cause });

@@ -9,6 +9,11 @@ import { takePreconnected } from "./preconnect.js";
 type Source = NonNullable<LoadOptions["wasm"]>;
 
 /** @internal */
+export const SERVING_HINT =
+  "copy node_modules/meetpoint/meetpoint.wasm to your website, and call " +
+  '`await load({ wasm: "/meetpoint.wasm" })` with its URL before `join`';
+
+/** @internal */
 export async function loadWasm(source: Source, log?: string): Promise<Loaded> {
   await instantiate({ module_or_path: await compile(source) });
   return { backend: "wasm", bridge: new Bridge((notify) => new Session(notify, takePreconnected, log)) };
@@ -27,8 +32,8 @@ async function compile(source: Source): Promise<WebAssembly.Module> {
       : await WebAssembly.compile(await response.arrayBuffer());
   } catch (cause) {
     const message =
-      `failed to load ${source} (${cause}); serve meetpoint.wasm at that URL or pass its location ` +
-      "to load(), and allow 'wasm-unsafe-eval' if the page has a content security policy";
+      `failed to load ${source} (${cause}); ${SERVING_HINT}. ` +
+      "If the page has a content security policy, it must allow 'wasm-unsafe-eval'";
     throw new MeetpointError("start", message, { cause });
   }
 }
