@@ -33,6 +33,7 @@ describe("the package", { concurrency: 3 }, () => {
 
   test("abandoned objects are garbage collected", () => scenario("native", ["abandoned"]));
   test("a node leaves however its worker stops", () => scenario("native", ["workers"]));
+  test("rootCertificates selects the trusted authorities", () => scenario("native", ["roots"]));
   test("importing loads nothing", () => scenario("", ["rendering"]));
   test("loading can be retried, and ignores the MIME type", () => scenario("wasm", ["download"]));
 

@@ -4,7 +4,10 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { connect } from "node:net";
 import process from "node:process";
+import { pipeline } from "node:stream";
+import { createServer as createTlsServer } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 
@@ -17,13 +20,24 @@ const BACKEND = fileURLToPath(new URL("../../python/tests/backend.py", import.me
 const { library } = await importFile("load.js");
 const nameOf = (role) => `${role}-${process.pid}`;
 const join = (role, more) => meetpoint.join({ ...options, name: nameOf(role), ...more });
+const pass = (id) => execFileSync("python3", [BACKEND, "jess", id], { encoding: "utf8" });
+
+/** Creates a self-signed certificate for the loopback address. */
+function newIdentity() {
+  const command =
+    "req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=test " +
+    "-addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
+  const pem = execFileSync("openssl", command.split(" "), { encoding: "utf8" });
+
+  const [key, cert] = pem.split(/(?=-----BEGIN)/);
+  return { key, cert };
+}
 
 const scenarios = {
   async conformance(filter) {
     // Without the garbage collector's help, every object has to be released explicitly.
     FinalizationRegistry.prototype.register = () => {};
 
-    const pass = (id) => execFileSync("python3", [BACKEND, "jess", id], { encoding: "utf8" });
     const results = await run(meetpoint, { ...options, pass, filter, log: console.log });
     equal(results.filter(({ error }) => error).map(({ name }) => name), []);
     equal((await library()).callSync("count_objects"), 1);
@@ -90,6 +104,20 @@ const scenarios = {
 
     if (ending === "leave") await node.leave();
     if (ending === "exit") process.exit();
+  },
+
+  async roots() {
+    const identity = newIdentity();
+    const unrelated = newIdentity().cert;
+    const { port, hostname } = new URL(options.server);
+    const proxy = createTlsServer(identity, (socket) => pipeline(socket, connect(port, hostname), socket, () => {}));
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    const server = `https://127.0.0.1:${proxy.address().port}`;
+
+    await fails(meetpoint.join({ server, pass, rootCertificates: unrelated }), { message: /certificate/ });
+    const node = await meetpoint.join({ server, pass, rootCertificates: [unrelated, identity.cert] });
+    await node.leave();
+    proxy.close();
   },
 
   async rendering() {

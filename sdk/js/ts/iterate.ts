@@ -1,5 +1,15 @@
 // Asynchronous iterators over incoming items.
 
+import type { Handle } from "./bridge.js";
+
+/** Iterates over the subscription that a method returns. A released object yields nothing. */
+export function subscribe<T>(source: Handle, method: string, signal?: AbortSignal): AsyncIterableIterator<T> {
+  if (source.released) return iterate<T>(async () => null);
+
+  const items = source.adopt(source.callSync(method));
+  return iterate((stopped) => items.next<T>("next", stopped), () => items.release(), signal);
+}
+
 /**
  * Calls `next` until it returns null, and calls `finish` when the iteration stops for any reason.
  *

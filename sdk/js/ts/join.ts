@@ -78,6 +78,10 @@ function toSettings(name: string, value: unknown): [string, string][] {
   if (value === undefined || value === null) return [];
   if (name === "metadata") return Object.entries(value).map((entry) => [name, entry.join("=")]);
 
+  if (name === "rootCertificates" && Array.isArray(value) && value.length === 0) {
+    throw new MeetpointError("argument", "rootCertificates is empty; omit it to trust the system's roots");
+  }
+
   if (DURATIONS.includes(name)) {
     if (typeof value !== "number" || !Number.isFinite(value) || value < 0) {
       throw new MeetpointError("argument", `invalid ${name} ${value}: expected milliseconds`);

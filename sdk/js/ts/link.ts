@@ -3,8 +3,9 @@
 import type { Handle } from "./bridge.js";
 import { type CloseInfo, type CloseReason, MeetpointError, handled } from "./errors.js";
 import { WriteHalf } from "./halves.js";
-import { iterate } from "./iterate.js";
+import { subscribe } from "./iterate.js";
 import type { AbortOptions } from "./options.js";
+import { Resource } from "./resource.js";
 import type { Scope } from "./scope.js";
 
 /** The authenticated identity of a peer. */
@@ -55,7 +56,7 @@ export interface LinkFields {
 }
 
 /** The base class of `Stream` and `Connection`. */
-export abstract class Link {
+export abstract class Link extends Resource {
   /** The node at the other end. */
   readonly peer: PeerIdentity;
   /** Resolves when the connection has closed for any reason. Only a panic rejects it. */
@@ -68,6 +69,7 @@ export abstract class Link {
 
   /** @internal */
   constructor(parent: Handle, fields: LinkFields, scope: Scope) {
+    super();
     this.peer = fields.peer;
     this.handle = parent.adopt(fields.handle);
 
@@ -102,11 +104,7 @@ export abstract class Link {
    * }
    */
   paths({ signal }: AbortOptions = {}): AsyncIterableIterator<PathInfo> {
-    if (this.#final) return iterate<PathInfo>(async () => null);
-
-    const paths = this.handle.adopt(this.handle.callSync("paths"));
-    const next = (stopped: AbortSignal) => paths.next<PathInfo>("next", stopped);
-    return iterate(next, () => paths.release(), signal);
+    return subscribe(this.handle, "paths", signal);
   }
 
   /**

@@ -6,7 +6,8 @@ import { MeetpointError, handled } from "./errors.js";
 import { type NodeEvent, type Peer, camelCaseKeys, toEvent } from "./events.js";
 import { iterate } from "./iterate.js";
 import type { AbortOptions, ConnectOptions, PeerRef, RoomOptions } from "./options.js";
-import { Protocol, connectArguments } from "./protocol.js";
+import { Protocol, connectArguments, nameOrId } from "./protocol.js";
+import { Resource } from "./resource.js";
 import { Room } from "./room.js";
 import { Scope } from "./scope.js";
 import { Listener, Stream, type StreamFields } from "./stream.js";
@@ -20,7 +21,7 @@ export interface NodeFields {
 }
 
 /** A member of a cluster, created by `join`. It reconnects to the server automatically. */
-export class Node {
+export class Node extends Resource {
   /** The node's ID, which is its public key. */
   readonly id: string;
   /** The node's name, from the options or from its first pass. */
@@ -33,10 +34,12 @@ export class Node {
   readonly #handle: Handle;
   readonly #scope = new Scope();
   readonly #defaultProtocol: Protocol;
+  readonly #protocols = new Map<string, Protocol>();
   #final?: Pick<Node, "undelivered" | "membership" | "limitsReached">;
 
   /** @internal */
   constructor(handle: Handle, fields: NodeFields) {
+    super();
     this.id = fields.id;
     this.name = fields.name;
     this.cluster = fields.cluster;
@@ -101,9 +104,19 @@ export class Node {
     return this.#defaultProtocol.accept(options);
   }
 
-  /** Registers a protocol with its own connections. Include a version, as in `chat/1`. */
+  /**
+   * Registers a protocol with its own connections. Include a version, as in `chat/1`.
+   *
+   * Further calls with this name return the same object, until you close it.
+   */
   protocol(name: string): Protocol {
-    return new Protocol(this.#handle.adopt(this.#handle.callSync("protocol", [name])), this.#scope);
+    const registered = this.#protocols.get(name);
+    if (registered) return registered;
+
+    const handle = this.#handle.adopt(this.#handle.callSync("protocol", [name]));
+    const protocol = new Protocol(handle, this.#scope, () => this.#protocols.delete(name));
+    this.#protocols.set(name, protocol);
+    return protocol;
   }
 
   /**
@@ -114,6 +127,9 @@ export class Node {
    * const stream = await node.dial(await room.nextJoined(), "moves");
    */
   async room(name: string, { metadata = {}, signal }: RoomOptions = {}): Promise<Room> {
+    // React's strict mode aborts an effect immediately. The other members should not notice that.
+    if (signal) await Promise.resolve();
+
     const room = await this.#handle.call<number>("room", [name, metadata], signal);
     return new Room(this.#handle.adopt(room), this.#scope);
   }
@@ -135,6 +151,18 @@ export class Node {
       return event && toEvent(event);
     };
     return iterate(next, () => events.release(), signal);
+  }
+
+  /**
+   * Describes why the path to a peer is direct or relayed, or why connecting has failed.
+   *
+   * The text is meant for people, and its wording may change.
+   *
+   * @example
+   * if (!stream.path.direct) console.log(node.explain(stream.peer));
+   */
+  explain(peer: PeerRef): string {
+    return this.#handle.callSync("explain", [nameOrId(peer)]);
   }
 
   /** Takes the node offline until it is resumed. Connections survive for `pathLossTimeout`. */

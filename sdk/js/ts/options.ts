@@ -99,10 +99,17 @@ export interface JoinOptions extends AbortOptions {
   networkType?: string;
   /** The network type that the cluster must have. */
   expectNetwork?: string;
+  /**
+   * Whether the node may request a port mapping from its router using PCP, NAT-PMP or UPnP.
+   * Defaults to true. Only the Node.js addon can do so, and this has no effect elsewhere.
+   */
+  portMapping?: boolean;
   /** Node.js addon only: a file that stores the private key. It is created if necessary. */
   keyFile?: string;
   /** Node.js addon only: the fingerprints of trusted server certificates. */
   fingerprint?: string | readonly string[];
+  /** Node.js addon only: the authorities to trust instead of the system's, as PEM text. */
+  rootCertificates?: string | readonly string[];
   /** Node.js addon only: the URL of a proxy, or an empty string to use none. */
   proxy?: string;
   /** Node.js addon only: the local address of the UDP socket. */

@@ -6,21 +6,29 @@ import { MeetpointError } from "./errors.js";
 import { iterate } from "./iterate.js";
 import type { LinkFields } from "./link.js";
 import type { AbortOptions, ConnectOptions, PeerRef } from "./options.js";
+import { Resource } from "./resource.js";
 import type { Scope } from "./scope.js";
 
-/** A named protocol of a node. Iterate over it to accept connections. */
-export class Protocol {
+/**
+ * A named protocol of a node.
+ *
+ * Iterate over it to accept connections. If several loops do, each connection goes to exactly one
+ * of them.
+ */
+export class Protocol extends Resource {
   readonly #handle: Handle;
   readonly #scope: Scope;
   readonly #close: () => void;
 
   /** @internal */
-  constructor(handle: Handle, scope: Scope) {
+  constructor(handle: Handle, scope: Scope, onClose?: () => void) {
+    super();
     this.#handle = handle;
     this.#scope = scope;
-    this.#close = scope.own(() =>
-      handle.release(() => new MeetpointError("node_ended", "the protocol or its node is closed")),
-    );
+    this.#close = scope.own(() => {
+      handle.release(() => new MeetpointError("node_ended", "the protocol or its node is closed"));
+      onClose?.();
+    });
   }
 
   /** Connects to a peer that has registered the same protocol. */
@@ -51,5 +59,10 @@ export function connectArguments(peer: PeerRef, { wait, timeout }: ConnectOption
   if (timeout !== undefined && !(timeout >= 0)) {
     throw new MeetpointError("argument", `invalid timeout ${timeout}: expected milliseconds`);
   }
-  return [typeof peer === "string" ? peer : peer?.id, Boolean(wait), timeout];
+  return [nameOrId(peer), Boolean(wait), timeout];
+}
+
+/** @internal */
+export function nameOrId(peer: PeerRef): string {
+  return typeof peer === "string" ? peer : peer?.id;
 }

@@ -1,9 +1,10 @@
 // Rooms, which notify their members when a node enters or leaves.
 
 import type { Handle } from "./bridge.js";
-import { MeetpointError } from "./errors.js";
-import { iterate } from "./iterate.js";
+import { MeetpointError, handled } from "./errors.js";
+import { subscribe } from "./iterate.js";
 import type { AbortOptions } from "./options.js";
+import { Resource } from "./resource.js";
 import type { Scope } from "./scope.js";
 
 /** Another node in a room. */
@@ -30,16 +31,19 @@ export interface RoomEvent {
  * Iterating over it yields the members that were already there, and then all changes. The iteration
  * ends when the node leaves, and throws if the server removes the node from the room.
  */
-export class Room {
+export class Room extends Resource {
   readonly #handle: Handle;
   readonly #leave: () => void;
 
   /** @internal */
   constructor(handle: Handle, scope: Scope) {
+    super();
     this.#handle = handle;
-    this.#leave = scope.own(() =>
-      handle.release(() => new MeetpointError("node_ended", "this node has left the room")),
-    );
+    this.#leave = scope.own(() => {
+      // Releasing the handle is not enough, because each loop also refers to the room.
+      void handled(handle.call("leave"));
+      handle.release(() => new MeetpointError("node_ended", "this node has left the room"));
+    });
   }
 
   /** The other current members, regardless of which events you have read. */
@@ -57,12 +61,22 @@ export class Room {
     return this.#handle.call("next_joined", [], signal);
   }
 
+  /**
+   * Iterates over the room until the signal is aborted.
+   *
+   * A loop continues where the previous one has stopped. If another loop is still running, the new
+   * one starts with the current members instead, and both receive all further events.
+   */
+  events({ signal }: AbortOptions = {}): AsyncIterableIterator<RoomEvent> {
+    return subscribe(this.#handle, "events", signal);
+  }
+
   /** Leaves the room. */
   leave(): void {
     this.#leave();
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<RoomEvent> {
-    return iterate((signal) => this.next({ signal }));
+    return this.events();
   }
 }

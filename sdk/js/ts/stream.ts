@@ -6,6 +6,7 @@ import { ReadHalf, type WriteHalf } from "./halves.js";
 import { iterate } from "./iterate.js";
 import { Link, type LinkFields } from "./link.js";
 import type { AbortOptions, Bytes, Data } from "./options.js";
+import { Resource } from "./resource.js";
 import type { Scope } from "./scope.js";
 
 /** @internal */
@@ -61,14 +62,19 @@ export class Stream extends Link {
   }
 }
 
-/** Accepts the streams of a service until you call {@link close}. You can iterate over it. */
-export class Listener {
+/**
+ * Accepts the streams of a service until you call {@link close}.
+ *
+ * You can iterate over it. If several loops do, each stream goes to exactly one of them.
+ */
+export class Listener extends Resource {
   readonly #handle: Handle;
   readonly #scope: Scope;
   readonly #close: () => void;
 
   /** @internal */
   constructor(handle: Handle, scope: Scope) {
+    super();
     this.#handle = handle;
     this.#scope = scope;
     this.#close = scope.own(() => handle.release());

@@ -1,17 +1,16 @@
 //! The methods of nodes, protocols, listeners and event subscriptions.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use meetpoint::Events;
-use meetpoint_bindings::{Endpoint, Failure, Listener, Room, events};
+use meetpoint_bindings::{Endpoint, Failure, Listener, events};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use super::connection::{export_connection, export_stream};
-use super::in_background;
+use super::{in_background, room};
 use crate::call::{Call, Object, Outcome, value};
 
 /// Longer timeouts are shortened to a year, so that their deadlines cannot overflow.
@@ -26,6 +25,7 @@ impl Object for Endpoint {
                 "undelivered" => value(node.undelivered().iter().map(ToString::to_string).collect::<Value>()),
                 "limits_reached" => value(events::limits(&node.limits_reached())),
                 "membership" => value(node.membership()),
+                "explain" => value(node.explain(call.argument::<&str>(0, "peer")?)),
                 "events" => value(call.export(Subscription(Mutex::new(node.events())))),
                 "protocol" => value(call.export(self.protocol(call.argument(0, "protocol")?)?)),
                 "connect" => connect(&self, &call).await,
@@ -37,11 +37,7 @@ impl Object for Endpoint {
                     let listener = self.listen(call.argument(0, "service")?)?;
                     value(call.export(Service { listener, endpoint: self }))
                 }
-                "room" => {
-                    let metadata: BTreeMap<String, String> = call.argument(1, "metadata")?;
-                    let name: &str = call.argument(0, "room")?;
-                    value(call.export(Room::new(node.room_with(name, metadata).await?)))
-                }
+                "room" => room::enter(node, &call).await,
                 _ => lifecycle(&self, &call).await,
             }
         })

@@ -103,6 +103,22 @@ export default {
     equal([reason, transient], ["peer_left", true]);
   },
 
+  async "a protocol can be requested repeatedly, and its loops share the work"({ alice, bob }) {
+    const loops = [1, 2].map(() => bob.protocol("shared/1")[Symbol.asyncIterator]().next());
+    for (const code of [1, 2]) {
+      const near = await alice.protocol("shared/1").connect(bob);
+      const { value: far } = await loops.shift();
+      near.close(code);
+      equal((await far.closed).peerClose.code, code);
+    }
+
+    bob.protocol("shared/1").close();
+    await fails(alice.protocol("shared/1").connect(bob), { kind: "protocol_not_accepted" });
+
+    const [far] = await Promise.all([bob.protocol("shared/1").accept(), alice.protocol("shared/1").connect(bob)]);
+    far.close();
+  },
+
   async "a protocol has its own connections until it is closed"({ alice, bob }) {
     const client = alice.protocol("game/1");
     const server = bob.protocol("game/1");

@@ -21,6 +21,9 @@ export default {
     await fails(join({ startTimeout: "soon" }), { kind: "argument", message: /startTimeout/ });
     await fails(join({ pass: "a.b.c" }), { kind: "argument" });
     await fails(join({ key: "not a key" }), { kind: "start", message: /key/ });
+    await fails(join({ portMapping: "off" }), { kind: "start", message: /`true` or `false`/ });
+    await fails(join({ rootCertificates: [] }), { kind: "argument", message: /empty/ });
+    await fails(join({ rootCertificates: "ca.pem" }), { kind: "start", message: /root.certificates/ });
     await fails(join({ joinToken: undefined }), { kind: "rejected", transient: false });
   },
 
@@ -122,7 +125,7 @@ export default {
   async "a room reports its members"({ alice, bob }) {
     const room = await alice.room(alice.name);
     await aborts((options) => room.nextJoined(options));
-    await fails(alice.room(alice.name), { kind: "argument" });
+    await fails(alice.room(alice.name), { kind: "argument", message: /share that Room/ });
 
     const other = await bob.room(alice.name, { metadata: { team_name: "red" } });
     const member = await room.nextJoined();
@@ -136,5 +139,52 @@ export default {
     room.leave();
     await waiting;
     equal([room.members, await room.next()], [[], null]);
+  },
+
+  async "each loop over a room receives every event"({ alice, bob }) {
+    const name = `${alice.name}-loops`;
+    const room = await alice.room(name);
+    const expectEvent = async (loop, type) => {
+      const { value } = await loop.next();
+      equal([value.type, value.member.id], [type, bob.id]);
+    };
+
+    const first = room[Symbol.asyncIterator]();
+    const other = await bob.room(name);
+    await expectEvent(first, "joined");
+    const second = room[Symbol.asyncIterator]();
+    await expectEvent(second, "joined");
+
+    other.leave();
+    await Promise.all([expectEvent(first, "left"), expectEvent(second, "left")]);
+    await aborts((options) => collect(room.events(options)));
+
+    const waiting = collect(first);
+    room.leave();
+    equal([await waiting, await collect(second), await collect(room)], [[], [], []]);
+  },
+
+  async "a room can be entered immediately after aborting or leaving"({ alice }) {
+    const name = `${alice.name}-again`;
+    const controller = new AbortController();
+    const aborted = fails(alice.room(name, { signal: controller.signal }), { name: "AbortError" });
+    controller.abort();
+
+    const room = await alice.room(name);
+    const idleLoop = room.events();
+    room.leave();
+    (await alice.room(name)).leave();
+    await Promise.all([aborted, collect(idleLoop)]);
+  },
+
+  async "explain describes the path to a peer"({ join, bob }) {
+    const node = await join({ portMapping: false });
+    const [near] = await connectionPair(node, bob);
+
+    for (const peer of [bob.name, near.peer]) {
+      const text = node.explain(peer);
+      check(text.includes(bob.name) && /direct|relay/.test(text), text);
+    }
+    await fails(() => node.explain(), { kind: "argument", message: /peer/ });
   },
 };
