@@ -64,7 +64,7 @@ fn the_error_for_an_untrusted_certificate_lists_the_likely_causes(lab: Lab, brow
     let page = Page::open(browser, Some(&rig.home.host), &script(), &[]);
 
     let error = join_error(&page, &rig.options());
-    for part in [&rig.server.http.to_string(), "certificate", "origin", "reach"] {
+    for part in [&rig.server.http.to_string(), "certificate", "origin", "reach", "local network access"] {
         assert!(error["message"].to_string().contains(part), "no {part:?} in {error}");
     }
 }
@@ -103,6 +103,7 @@ fn settings_that_a_page_cannot_use_fail_permanently(lab: Lab, browser: Browser) 
     for (name, value, expected) in [
         ("keyFile", "alice.key", "cannot use a key file"),
         ("proxy", plain.as_str(), "cannot use a proxy"),
+        ("rootCertificates", "", "cannot use root certificates"),
         ("server", plain.as_str(), "insecureHttp"),
     ] {
         let mut options = rig.options();

@@ -19,6 +19,10 @@ pub(crate) use options::{ClosesConnections, OPEN_TIMEOUT, OpenOptions};
 /// A page cannot read the response in which a seed or a proxy reports this.
 const SEED_HINT: &str = "If this is a seed or a reverse proxy, the server behind it may be down";
 
+/// A page cannot resolve host names, so it does not know whether its server has a private address.
+const LOCAL_NETWORK_HINT: &str = "If the server is on a private network or on this device, Chrome \
+    also requires the local network access permission; allow it in the site settings";
+
 /// Opens a WebSocket to the server's control endpoint. `query` is empty or starts with `?`.
 pub(super) async fn open_websocket(
     options: &OpenOptions,
@@ -76,6 +80,7 @@ fn likely_causes(server: &ServerUrl) -> String {
         "the browser only shows the cause in its console. The likely causes are an unreachable \
          server, an untrusted certificate (a page cannot use a self-signed one), a disallowed \
          origin ({origin}), or a Content-Security-Policy that lacks the server in connect-src. \
-         Open {server}/healthz in this browser to check the first two{mixed_content}. {SEED_HINT}"
+         Open {server}/healthz in this browser to check the first two{mixed_content}. \
+         {LOCAL_NETWORK_HINT}. {SEED_HINT}"
     )
 }
