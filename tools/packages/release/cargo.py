@@ -13,38 +13,26 @@ from typing import Any
 
 from . import executable, tools
 from .product import Release
-from .shell import ROOT, Failure, MissingTool, run
+from .shell import PACKAGES, ROOT, Failure, MissingTool, run
 from .systems import System
 
 # Variables of the caller that would change what a release contains.
 FOREIGN_SETTINGS = ("RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS", "CARGO_BUILD_RUSTFLAGS", "CARGO_PROFILE_", "CARGO_INCREMENTAL", "CFLAGS")
-
-
-def why_not_linkable(system: System) -> str | None:
-    """The reason why this machine can't link for the system, if there is one."""
-    if system.os == "macos" and sys.platform != "darwin" and not os.environ.get("SDKROOT"):
-        return "linking needs a Mac, or Apple's SDK in SDKROOT"
-    return None
+# The first version for Apple silicon. Zig would otherwise require a much newer one.
+OLDEST_MACOS = "11.0"
 
 
 def build_program(release: Release, system: System, destination: Path) -> None:
     """Builds `meetpoint` and writes it, stripped, to the destination."""
     features = ["--features", "jemalloc"] if system.os == "linux" and not release.is_dev else []
-    build(release, system, system.target, ["--package", "meetpoint-cli", *features], destination)
+    command = ["build", "--package", "meetpoint-cli", *features]
+    export(release, build(release, system, system.target, command) / system.program, destination)
     if system.os == "linux" and not executable.is_static(destination.read_bytes()):
         raise Failure(f"{destination} is not static")
 
 
-def build_library(release: Release, system: System, crate: str, directory: Path) -> None:
-    """Builds the native part of the Python or npm package and writes it, stripped, to the directory."""
-    build(release, system, system.library_target or system.target, ["--package", crate], directory / system.library(crate))
-
-
 def clippy(system: System) -> None:
-    """Lints the program and the crates that it uses, and for macOS also their tests.
-
-    This links nothing, so it does not need Apple's SDK.
-    """
+    """Lints the program and the crates that it uses, and for macOS also their tests."""
     command = ["cargo", "clippy"] if system.os == "windows" else ["cargo-zigbuild", "clippy"]
     env = toolchain(system, system.target)
     selection = ["--lib", "--bins", "--tests"] if system.os == "macos" else ["--package", "meetpoint-cli"]
@@ -57,27 +45,44 @@ def workspace() -> Any:
     return json.loads(run("cargo", "metadata", "--locked", "--no-deps", "--format-version", "1"))
 
 
-def build(release: Release, system: System, target: str, selection: list[str], destination: Path) -> None:
-    """Builds the file that has the destination's name."""
+def build(release: Release, system: System, target: str, command: list[str]) -> Path:
+    """Runs a Cargo subcommand for the target, and returns the directory of its output."""
     triple = target.split(".")[0]
-    env = toolchain(system, triple)
-    command = ["cargo", "build" if system.os == "windows" else "zigbuild", "--locked", *selection, "--target", target]
-    if not release.is_dev:
-        flags = remap_flags()
-        flags += ["-Clink-arg=-Wl,--no-insert-timestamp"] if system.os == "windows" else []
-        command += ["--profile", "dist", "--config", f"target.{triple}.rustflags={json.dumps(flags, ensure_ascii=False)}"]
-        env = reproducible_environment(release, env) | system.release_env
-    run(*command, env=env)
+    cargo = "cargo" if system.os == "windows" else "cargo-zigbuild"
+    options = ["--locked", "--target", target, "--profile", release.profile]
+    run(cargo, command[0], *options, *command[1:], env=environment(release, system, triple))
 
-    built = Path(workspace()["target_directory"]) / triple / ("debug" if release.is_dev else "dist") / destination.name
+    return target_directory() / triple / ("debug" if release.is_dev else release.profile)
+
+
+def target_directory() -> Path:
+    """Returns the directory in which Cargo builds."""
+    return Path(workspace()["target_directory"])
+
+
+def export(release: Release, built: Path, destination: Path) -> None:
+    """Copies a binary or library out of the target directory, without debug information."""
     destination.parent.mkdir(parents=True, exist_ok=True)
     destination.unlink(missing_ok=True)
-    if release.is_dev:
+    if not release.is_dev:
+        refuse_build_paths(built)
+
+    # A static library is useless without its symbols.
+    if release.is_dev and built.suffix != ".a":
         strip(built, destination)
     else:
-        refuse_build_paths(built)
         shutil.copyfile(built, destination)
     destination.chmod(0o755)
+
+
+def environment(release: Release, system: System, triple: str) -> dict[str, str]:
+    """Returns the environment in which Cargo or maturin compiles for the target."""
+    env = toolchain(system, triple)
+    if release.is_dev:
+        return env
+
+    flags = ["-Clink-arg=-Wl,--no-insert-timestamp"] if system.os == "windows" else []
+    return reproducible_environment(release, env, *flags) | system.release_env
 
 
 def remap_flags() -> list[str]:
@@ -85,9 +90,10 @@ def remap_flags() -> list[str]:
     return [f"--remap-path-prefix={path}={name}" for path, name in build_paths().items()]
 
 
-def reproducible_environment(release: Release, env: dict[str, str]) -> dict[str, str]:
+def reproducible_environment(release: Release, env: dict[str, str], *flags: str) -> dict[str, str]:
     """Replaces the caller's compiler settings with those of a release."""
     env = {name: value for name, value in env.items() if not name.startswith(FOREIGN_SETTINGS)}
+    env["CARGO_ENCODED_RUSTFLAGS"] = "\x1f".join([*remap_flags(), *flags])
     env["CFLAGS"] = " ".join(f"-ffile-prefix-map={path}={name}" for path, name in build_paths().items())
     env["SOURCE_DATE_EPOCH"] = str(release.time)
     return env
@@ -107,13 +113,33 @@ def toolchain(system: System, triple: str) -> dict[str, str]:
             run("rustup", "target", "add", triple)
         except Failure as error:
             raise MissingTool(f"needs Rust's target {triple}, which rustup could not add") from error
-    if system.os != "windows":
-        return {**os.environ, "PATH": f"{tools.environment('zig')}{os.pathsep}{os.environ['PATH']}"}
-    if not shutil.which(f"{system.processor}-w64-mingw32-gcc"):
-        raise MissingTool(f"{system.name} needs MinGW-w64 (in Debian: gcc-mingw-w64-x86-64)")
-    return dict(os.environ)
+
+    if system.os == "windows":
+        if not shutil.which(f"{system.processor}-w64-mingw32-gcc"):
+            raise MissingTool(f"{system.name} needs MinGW-w64 (in Debian: gcc-mingw-w64-x86-64)")
+        return {**os.environ, "LIBNODE_PATH": str(empty_libnode())}
+
+    env = {**os.environ, "PATH": f"{tools.environment('zig')}{os.pathsep}{os.environ['PATH']}"}
+    if system.os == "macos":
+        env["MACOSX_DEPLOYMENT_TARGET"] = OLDEST_MACOS
+        if sys.platform != "darwin" and not env.get("SDKROOT"):
+            env["SDKROOT"] = str(PACKAGES / "macos")
+    return env
 
 
+def empty_libnode() -> Path:
+    """Returns a directory that contains an empty archive named libnode.dll.
+
+    With MinGW, the napi crate insists on linking this library, which Node.js does not ship. The
+    addon looks up its functions in the running process, so it does not need to import anything.
+    """
+    directory = target_directory() / "libnode"
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / "libnode.dll").write_bytes(b"!<arch>\n")
+    return directory
+
+
+@functools.cache
 def build_paths() -> dict[Path, str]:
     """The folders of this machine that compilers write into programs, and their replacements. The last match counts."""
     sysroot = Path(run("rustc", "--print", "sysroot").decode().strip())
@@ -126,7 +152,7 @@ def build_paths() -> dict[Path, str]:
         **{registry: "/crates" for registry in sorted(registries.glob("*"))},
         # With the component rust-src, the standard library's paths are local ones.
         sysroot / "lib/rustlib/src/rust": f"/rustc/{commit}",
-        Path(workspace()["target_directory"]): "/target",
+        target_directory(): "/target",
     }
 
 

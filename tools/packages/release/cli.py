@@ -1,13 +1,21 @@
 """Makes the files of a release from the checkout's commit.
 
-  tools/packages/build --out DIR --sign KEY.pem                 everything that this machine can link
+  tools/packages/build --out DIR --sign KEY.pem                 compiles and packs everything
   tools/packages/build --out DIR --only programs --system S     compiles, and packs nothing
   tools/packages/build --out DIR --from BUILT                   packs the output of earlier runs, and compiles nothing
   tools/packages/build --clippy --system S                      lints for a system; warnings are errors
 
-DIR/bin/SYSTEM has the programs, DIR/lib/SYSTEM the native parts of the Python and npm packages (steps `libraries` and `napi`),
-DIR/npm the rest of the npm package (step `wasm`), DIR/programs the folder that a server hands out, and DIR/release the files to
-publish. The last two are replaced. Exit code 3: a tool is missing.
+The compiling steps write to these directories:
+
+  programs     DIR/bin/SYSTEM    the meetpoint binary
+  libraries    DIR/lib/SYSTEM    the wheel of the full Python package
+  client       DIR/lib/SYSTEM    the wheel of the client-only Python package
+  c            DIR/lib/SYSTEM    the C libraries
+  napi         DIR/lib/SYSTEM    the Node.js addon
+  wasm         DIR/npm           the rest of the npm package
+
+The other steps replace DIR/release, which contains the files to publish, and DIR/programs, which a
+server distributes. They print "left out:" for each missing part. Exit code 3: a tool is missing.
 """
 
 import argparse
@@ -15,17 +23,22 @@ import os
 import sys
 from pathlib import Path
 
-from . import cargo, crates, debian, documents, downloads, executable, handout, homebrew, image, npm, product, signing, wheels, winget
+from . import c_library, cargo, crates, debian, documents, downloads, executable, handout, homebrew, image, npm, product, signing, wheels, winget
 from .product import Release
 from .shell import Failure, empty_folder, left_out
 from .systems import SYSTEMS, System
 
-# The steps that build a shared library, and their crates.
-LIBRARIES = {"libraries": "meetpoint-python", "napi": "meetpoint-js"}
+# The steps that build a library for one system.
+LIBRARIES = {
+    "client": wheels.CLIENT.build,
+    "libraries": wheels.FULL.build,
+    "c": c_library.build,
+    "napi": npm.build_addon,
+}
 PER_SYSTEM = ("programs", *LIBRARIES)
 COMPILING = (*PER_SYSTEM, "wasm")
 PACKING_PROGRAMS = ("archives", "handout", "debian", "image")
-PACKING = (*PACKING_PROGRAMS, "wheels", "npm", "crates")
+PACKING = (*PACKING_PROGRAMS, "wheels", "c-archives", "npm", "crates")
 
 
 def main() -> int:
@@ -68,7 +81,8 @@ def run_steps(arguments: argparse.Namespace) -> None:
         return
     steps = set(arguments.only or COMPILING + PACKING)
     steps |= {"programs"} if steps.intersection(PACKING_PROGRAMS) else set()
-    steps |= {"libraries"} if "wheels" in steps else set()
+    steps |= {"libraries", "client"} if "wheels" in steps else set()
+    steps |= {"c"} if "c-archives" in steps else set()
     steps |= {"napi", "wasm"} if "npm" in steps else set()
     release = product.current(is_dev=arguments.profile == "dev")
     if not release.is_dev:
@@ -86,7 +100,7 @@ def run_steps(arguments: argparse.Namespace) -> None:
     elif arguments.built:
         systems = existing(systems, built, is_required=bool(arguments.system))
     else:
-        systems = compile_all(release, systems, steps, built)
+        compile_all(release, systems, steps, built)
     if steps.intersection(PACKING):
         pack(release, systems, steps, built, arguments.sign, arguments.out)
 
@@ -98,29 +112,35 @@ def existing(systems: list[System], built: Path, is_required: bool) -> list[Syst
     if missing and (is_required or not found):
         raise Failure(f"{built} has nothing for {missing}")
     if missing:
-        left_out(missing, f"not in {built}")
+        left_out(f"all files for {missing}", "they were not built")
     return found
 
 
-def compile_all(release: Release, systems: list[System], steps: set[str], out: Path) -> list[System]:
-    """Compiles for the systems that this machine can link, and returns these."""
-    linked = []
+def compile_all(release: Release, systems: list[System], steps: set[str], out: Path) -> None:
+    """Runs the compiling steps for each system."""
     for system in systems:
-        if reason := cargo.why_not_linkable(system):
-            left_out(system.name, reason)
-            continue
         if "programs" in steps:
             cargo.build_program(release, system, out / "bin" / system.name / system.program)
-        for step in sorted(steps.intersection(LIBRARIES)):
-            cargo.build_library(release, system, LIBRARIES[step], out / "lib" / system.name)
-        linked.append(system)
-    return linked
+        for step, build in LIBRARIES.items():
+            if step in steps:
+                build(release, system, out / "lib" / system.name)
+
+
+def read_programs(systems: list[System], built: Path) -> dict[System, bytes]:
+    """Reads the binaries that were built, and reports the missing ones."""
+    programs = {}
+    for system in systems:
+        path = built / "bin" / system.name / system.program
+        if path.exists():
+            programs[system] = executable.read(path, system)
+        else:
+            left_out(f"the binary for {system.name}", "it was not built")
+    return programs
 
 
 def pack(release: Release, systems: list[System], steps: set[str], built: Path, private_key: Path | None, out: Path) -> None:
     """Fills OUT/release. The programs are checked before anything is replaced."""
-    wanted = systems if steps.intersection(PACKING_PROGRAMS) else []
-    programs = {system: executable.read(built / "bin" / system.name / system.program, system) for system in wanted}
+    programs = read_programs(systems, built) if steps.intersection(PACKING_PROGRAMS) else {}
     if private_key:
         signing.require_key(programs, os.environ[signing.VARIABLE])
     elif programs:
@@ -128,12 +148,13 @@ def pack(release: Release, systems: list[System], steps: set[str], built: Path, 
     published = empty_folder(out / "release")
     if programs:
         pack_programs(release, programs, steps, private_key, published)
-    for system in systems if "wheels" in steps else []:
-        library = built / "lib" / system.name / system.library("meetpoint-python")
-        if library.exists():
-            wheels.write(system, library, published)
-        else:
-            left_out(f"the wheel for {system.name}", f"{library} is missing")
+    for system in systems:
+        libraries = built / "lib" / system.name
+        if "wheels" in steps:
+            wheels.FULL.publish(release, system, libraries, published)
+            wheels.CLIENT.publish(release, system, libraries, published)
+        if "c-archives" in steps:
+            c_library.write(release, system, libraries, published)
     if "npm" in steps:
         npm.write(release, systems, built, published)
     if "crates" in steps:

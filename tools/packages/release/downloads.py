@@ -15,19 +15,30 @@ def folder_name(release: Release, system: System) -> str:
 
 def archive_name(release: Release, system: System) -> str:
     """The file name of a system's archive."""
-    return folder_name(release, system) + (".zip" if system.os == "windows" else ".tar.gz")
+    return folder_name(release, system) + extension(system)
+
+
+def extension(system: System) -> str:
+    """Returns the file extension of a system's archives."""
+    return ".zip" if system.os == "windows" else ".tar.gz"
 
 
 def write_archive(release: Release, system: System, program: bytes, documents: Tree, out: Path) -> None:
     """Writes a system's archive."""
     if system.os == "windows":
         documents = {path: entry for path, entry in documents.items() if not path.startswith("man/")}
-    tree = below(folder_name(release, system), documents | {system.program: Entry(program, 0o755)})
+    tree = documents | {system.program: Entry(program, 0o755)}
+    write_tree(release, system, folder_name(release, system), tree, out)
+
+
+def write_tree(release: Release, system: System, name: str, tree: Tree, out: Path) -> None:
+    """Writes an archive in the system's usual format, with one directory of the same name."""
+    tree = below(name, tree)
     if system.os == "windows":
         data = zip_archive(tree, release.time, release.compression)
     else:
         data = gz(tar(tree, release.time), release.compression)
-    (out / archive_name(release, system)).write_bytes(data)
+    (out / (name + extension(system))).write_bytes(data)
 
 
 def sha256(path: Path) -> str:

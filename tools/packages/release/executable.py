@@ -10,8 +10,6 @@ ELF_MACHINES = {62: "linux-x86_64", 183: "linux-aarch64"}
 PE_MACHINES = {0x8664: "windows-x86_64"}
 MACH_O_MACHINES = {0x01000007: "macos-x86_64", 0x0100000C: "macos-aarch64"}
 PT_INTERP = 3
-# The load commands of Mach-O that name the oldest macOS, and the offset of the version in each: LC_VERSION_MIN_MACOSX, LC_BUILD_VERSION.
-VERSION_OFFSETS = {0x24: 8, 0x32: 12}
 
 
 def read(path: Path, system: System) -> bytes:
@@ -41,17 +39,6 @@ def is_static(elf: bytes) -> bool:
     """Whether the program starts without a dynamic loader."""
     start, size, count = number("Q", elf, 32), number("H", elf, 54), number("H", elf, 56)
     return all(number("I", elf, start + index * size) != PT_INTERP for index in range(count))
-
-
-def oldest_macos(mach_o: bytes) -> tuple[int, int]:
-    """The major and minor version of the oldest macOS that loads the file."""
-    at = 32
-    for _ in range(number("I", mach_o, 16)):
-        if offset := VERSION_OFFSETS.get(number("I", mach_o, at)):
-            version = number("I", mach_o, at + offset)
-            return version >> 16, version >> 8 & 0xFF
-        at += number("I", mach_o, at + 4)
-    raise Failure("a library for macOS names no version of macOS")
 
 
 def number(kind: str, data: bytes, offset: int) -> int:

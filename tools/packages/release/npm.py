@@ -15,6 +15,18 @@ PLATFORMS = {"linux": "linux", "macos": "darwin", "windows": "win32"}
 PROCESSORS = {"x86_64": "x64", "aarch64": "arm64"}
 
 
+def build_addon(release: Release, system: System, directory: Path) -> None:
+    """Builds the Node.js addon into the directory."""
+    name = system.library("meetpoint-js")
+    command = ["rustc", "--package", "meetpoint-js"]
+    if system.os == "macos":
+        # The default install name is the absolute path of the linker's output.
+        command += ["--", f"-Clink-arg=-Wl,-install_name,@rpath/{name}"]
+
+    built = cargo.build(release, system, system.library_target or system.target, command)
+    cargo.export(release, built / name, directory / name)
+
+
 def build_portable(release: Release, destination: Path) -> None:
     """Builds the WebAssembly module and the scripts, which are the same for all systems."""
     script = ROOT / "sdk/js/build"
@@ -23,7 +35,6 @@ def build_portable(release: Release, destination: Path) -> None:
         return
 
     env = cargo.reproducible_environment(release, dict(os.environ))
-    env["CARGO_ENCODED_RUSTFLAGS"] = "\x1f".join(cargo.remap_flags())
     run(script, "--no-native", destination, env=env)
     cargo.refuse_build_paths(destination / "meetpoint.wasm")
 
@@ -32,7 +43,7 @@ def write(release: Release, systems: list[System], built: Path, out: Path) -> No
     """Writes the tarball in the layout of `npm pack`, so that the signing job needs no Node.js."""
     portable = built / "npm"
     if not portable.is_dir():
-        left_out("the npm package", f"{portable} is missing")
+        left_out("the npm package", "the WebAssembly module was not built")
         return
 
     version = json.loads((portable / "package.json").read_text())["version"]
@@ -49,7 +60,7 @@ def write(release: Release, systems: list[System], built: Path, out: Path) -> No
             name = f"native/{PLATFORMS[system.os]}-{PROCESSORS[system.processor]}.node"
             tree[name] = Entry(executable.read(addon, system), 0o755)
         else:
-            left_out(f"the Node.js addon for {system.name}", f"{addon} is missing")
+            left_out(f"the Node.js addon for {system.name}", "it was not built")
 
     archive = tar(below("package", tree), release.time, with_folders=False)
     (out / f"meetpoint-{release.version}.tgz").write_bytes(gz(archive, release.compression))

@@ -31,6 +31,11 @@ class Release:
         return f"{self.repository}/releases/download/v{self.version}/{file}"
 
     @property
+    def profile(self) -> str:
+        """The Cargo profile."""
+        return "dev" if self.is_dev else "dist"
+
+    @property
     def compression(self) -> int:
         """The level of deflate. Builds of the dev profile are large and only tested, so they are stored as they are."""
         return 0 if self.is_dev else 9

@@ -1,5 +1,7 @@
 """The places of the checkout, other programs, and how failures and omissions are reported."""
 
+from __future__ import annotations
+
 import os
 import shutil
 import subprocess
@@ -9,7 +11,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 PACKAGES = ROOT / "tools/packages"
 # How the names of all files of a release begin.
-OWN_FILES = ("meetpoint-", "meetpoint_", "meetpoint.rb", "Meetpoint.", "SHA256SUMS", "release.json")
+OWN_FILES = ("libmeetpoint-", "meetpoint-", "meetpoint_", "meetpoint.rb", "Meetpoint.", "SHA256SUMS", "release.json")
 
 
 class Failure(Exception):
@@ -24,11 +26,11 @@ class MissingTool(Failure):
     exit_code = 3
 
 
-def run(*command: str | Path, env: Mapping[str, str] | None = None) -> bytes:
+def run(*command: str | Path, env: Mapping[str, str] | None = None, cwd: Path = ROOT) -> bytes:
     """Runs a program in the checkout and returns its standard output. `env` replaces the environment."""
     if not shutil.which(command[0], path=(env or os.environ).get("PATH")):
         raise MissingTool(f"needs {command[0]}")
-    result = subprocess.run(command, cwd=ROOT, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=False)
+    result = subprocess.run(command, cwd=cwd, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=False)
     if result.returncode != 0:
         raise Failure(f"exit code {result.returncode}: {' '.join(map(str, command))}")
     return result.stdout

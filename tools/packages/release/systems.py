@@ -1,5 +1,6 @@
 """The list of systems, from tools/packages/systems.toml."""
 
+import platform
 import tomllib
 from dataclasses import dataclass, field
 
@@ -31,10 +32,21 @@ class System:
         """The file name of the program."""
         return "meetpoint.exe" if self.os == "windows" else "meetpoint"
 
+    @property
+    def library_triple(self) -> str:
+        """The Rust target of the libraries, without a glibc version."""
+        return (self.library_target or self.target).split(".")[0]
+
     def library(self, crate: str) -> str:
         """The file name of a crate's shared library."""
         name = crate.replace("-", "_")
         return {"linux": f"lib{name}.so", "macos": f"lib{name}.dylib", "windows": f"{name}.dll"}[self.os]
+
+
+def host_name() -> str:
+    """Returns the name of this machine's platform, which may not be a supported one."""
+    name = f"{platform.system()}-{platform.machine()}".lower()
+    return name.replace("darwin", "macos").replace("arm64", "aarch64").replace("amd64", "x86_64")
 
 
 SYSTEMS = {name: System(name, **fields) for name, fields in tomllib.loads((PACKAGES / "systems.toml").read_text()).items()}
