@@ -1,4 +1,4 @@
-# Builds the programs for other systems, runs them in the NAT lab, and installs their packages: steps that tests/run has only with --full.
+# The tests that need root or extra tools: the NAT lab, browsers, other platforms and the packages.
 name: systems
 
 on:
@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [benchmarks, fuzz, windows, macos, systems, packages, core, size, iroh, browsers]
+        step: [test, languages, docker, install, benchmarks, fuzz, windows, macos, systems, packages, core, size, iroh, browsers]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # The tests install Debian's packages, and create namespaces as root.
@@ -33,4 +33,5 @@ jobs:
           node-version: 20
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
+      - run: .ci/run --only tools
       - run: .ci/run --full --only ${{ matrix.step }}
