@@ -33,9 +33,11 @@ macro_rules! in_each_browser {
 mod conformance;
 mod data_channels;
 mod example;
+mod frameworks;
 mod joining;
 mod lifecycle;
 mod outages;
 mod package;
 mod paths;
+mod project;
 mod rig;

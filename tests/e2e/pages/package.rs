@@ -4,17 +4,17 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use meetpoint_lab::{Host, NatKind, Process};
+use meetpoint_lab::{Host, NatKind};
 use meetpoint_test_support::binary::{Server, meetpoint, send_signal};
 use meetpoint_test_support::browser::{Browser, ORIGIN, PAGE_TIMEOUT, Page, package, source_file};
 use meetpoint_test_support::command::succeeds;
 use meetpoint_test_support::lab::{lab_or_skip, skip};
 use nix::sys::signal::Signal;
 
+use super::project::{TARBALL, expect_output, install_package, npm, start_node};
 use crate::lab::applications::write_files;
 
 const GUIDE: &str = include_str!("../../../docs/guides/javascript.md");
-const TARBALL: &str = concat!("./meetpoint-", env!("CARGO_PKG_VERSION"), ".tgz");
 
 /// TypeScript has the oldest version that the guide promises. The lints use the newest one.
 const TOOLS: [&str; 4] = ["jose@6.3.1", "vite@8.4.6", "typescript@5.7.3", "@types/node@20.19.43"];
@@ -33,25 +33,6 @@ const TYPESCRIPT_PROGRAM: &str = "
     const rtt: string = stream.path.rtt;
     await node.dial('bob', 'other').catch((error) => console.log(error.code));
     await node.leave();";
-
-fn npm(project: &Path, args: &[&str]) {
-    succeeds(Command::new("npm").args(args).args(["--no-audit", "--ignore-scripts"]).current_dir(project));
-}
-
-/// Runs Node.js in the project, and waits until it prints `words`.
-fn start_node(host: &Host, project: &Path, args: &[&str], words: &str) -> Process {
-    let mut command = host.command("node");
-    command.args(args).current_dir(project).env("MEETPOINT_BACKEND", "native").env("NO_COLOR", "1");
-
-    let mut process = Process::spawn(args[0], &mut command).expect("it starts");
-    expect_output(&mut process, words);
-    process
-}
-
-fn expect_output(process: &mut Process, words: &str) {
-    let seen = process.expect_line(words, PAGE_TIMEOUT, |line| line.contains(words).then_some(()));
-    seen.unwrap_or_else(|error| panic!("{error}"));
-}
 
 fn start_server(host: &Host, project: &Path) -> Server {
     assert!(GUIDE.contains(&format!("$ meetpoint serve --allow-origin '{ORIGIN}'\n")));
@@ -95,9 +76,8 @@ fn the_tutorial_works_with_the_packed_tarball() {
     let directory = tempfile::tempdir().expect("a directory");
     let project = &directory.path().join("hello");
     fs::create_dir(project).expect("a directory");
-    npm(project, &["pack", package().to_str().expect("UTF-8")]);
     npm(project, &["init", "--yes"]);
-    npm(project, &[&["install", TARBALL], &TOOLS[..]].concat());
+    install_package(project, &TOOLS);
     write_files(GUIDE, project);
 
     let host = &lab.node(NatKind::PortRestricted).expect("a host");

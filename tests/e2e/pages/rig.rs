@@ -30,7 +30,8 @@ pub(super) struct Rig {
     /// The site of its peer.
     pub(super) office: Site,
     pub(super) lab: Lab,
-    authority: String,
+    /// The file with the authority that has signed the server's certificate.
+    pub(super) authority: String,
 }
 
 impl Rig {
@@ -81,6 +82,11 @@ impl Rig {
     pub(super) fn open(&self, browser: Browser, host: &Host) -> Page {
         let suite = format!("/suite/={}", source_file("sdk/js/tests"));
         Page::open(browser, Some(host), &script(), &["--ca", &self.authority, "--mount", &suite])
+    }
+
+    /// Opens a URL in Chromium at home.
+    pub(super) fn visit(&self, url: &str) -> Page {
+        Page::open(Browser::Chromium, Some(&self.home.host), url, &["--ca", &self.authority])
     }
 
     /// Like [`Self::open`], and starts a node that provides the echo service.
