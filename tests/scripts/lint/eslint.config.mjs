@@ -5,5 +5,5 @@ import typescript from 'typescript-eslint';
 export default [
   js.configs.recommended,
   { languageOptions: { globals: globals.browser } },
-  ...typescript.configs.recommended.map((config) => ({ ...config, files: ['**/*.ts', '**/*.mts'] })),
+  ...typescript.configs.recommended.map((config) => ({ ...config, files: ['**/*.{ts,mts,tsx}'] })),
 ];
