@@ -6,7 +6,10 @@
 #include <sys/time.h>
 #include <sys/wait.h>
 
+#include <algorithm>
 #include <atomic>
+#include <filesystem>
+#include <fstream>
 #include <memory>
 #include <string>
 #include <thread>
@@ -83,17 +86,22 @@ static void frequent_signals() {
     Client client;
 }
 
-// Either signal would terminate the process if one of the library's threads could receive it.
+static bool is_blocked(const std::filesystem::path &thread, int number) {
+    std::ifstream status(thread / "status");
+    std::string word;
+    while (status >> word && word != "SigBlk:") continue;
+
+    EXPECT(status >> word);
+    return std::stoull(word, nullptr, 16) >> (number - 1) & 1;
+}
+
 static void signal_masks() {
     Client client;
 
-    for (int number : {SIGPIPE, SIGTERM}) {
-        sigset_t blocked;
-        sigset_t previous;
-        sigemptyset(&blocked);
-        sigaddset(&blocked, number);
-        EXPECT(!pthread_sigmask(SIG_BLOCK, &blocked, &previous) && !sigismember(&previous, number));
-        EXPECT(!kill(getpid(), number) && sigwaitinfo(&blocked, nullptr) == number);
+    for (const auto &thread : std::filesystem::directory_iterator("/proc/self/task")) {
+        bool is_library_thread = thread.path().filename() != std::to_string(getpid());
+        EXPECT(is_blocked(thread, SIGPIPE) == is_library_thread);
+        EXPECT(is_blocked(thread, SIGTERM) == is_library_thread);
     }
 }
 
