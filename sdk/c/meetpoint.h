@@ -597,6 +597,7 @@ meetpoint_fd meetpoint_poller_fd(const meetpoint_poller *poller);
  *   data cannot be sent, the next write returns the error.
  * - Shutting down or finishing a stream returns immediately, and takes effect after queued data.
  * - Freeing a handle does not wait for the network. It only waits for a running pass callback.
+ *   Queued data keeps its node running until it is sent or the node leaves.
  * - Connecting, dialing and entering a room still block. Use the `_begin_` functions for those. */
 meetpoint_status meetpoint_poller_add(const meetpoint_poller *poller, const void *handle, void *context);
 

@@ -205,11 +205,15 @@ fn source(file: &str) -> String {
 
 /// Runs a document's blocks on a machine without any other network.
 fn check(file: &str) {
+    check_in(&home_directory(), file);
+}
+
+/// Like [`check`], in a home directory that the caller has prepared.
+fn check_in(home: &tempfile::TempDir, file: &str) {
     if lab_or_skip(file).is_none() {
         return;
     }
 
-    let home = home_directory();
     let script = script(&blocks(&source(file)));
     let mut unshare = Command::new("unshare");
     unshare.arg("--net");
@@ -227,9 +231,6 @@ fn home_directory() -> tempfile::TempDir {
     let link = |to: &Path, name| std::os::unix::fs::symlink(to, home.path().join(name)).expect("a link");
     link(meetpoint(), "meetpoint");
     link(&meetpoint().with_file_name("examples"), "examples");
-    // The library that C programs link.
-    link(&meetpoint().with_file_name("libmeetpoint.a"), "libmeetpoint.a");
-    link(&repository().join("sdk/c/meetpoint.h"), "meetpoint.h");
     // Makes curl fail on a status such as 401, and hides its progress meter.
     std::fs::write(home.path().join(".curlrc"), "fail\nsilent\nshow-error\n").expect("a file");
     home
@@ -319,7 +320,13 @@ fn the_guide_to_python_runs() {
 #[test]
 #[ignore = "`tests/run --only languages` builds what it needs"]
 fn the_guide_to_c_runs() {
-    check("docs/guides/c.md");
+    let home = home_directory();
+    let mut install = Command::new(repository().join("sdk/c/install"));
+    install.arg("--prefix").arg(home.path().join(".local"));
+    install.arg("--from").arg(meetpoint().parent().expect("a directory"));
+    assert!(install.status().expect("the script runs").success());
+
+    check_in(&home, "docs/guides/c.md");
 }
 
 #[test]
