@@ -12,22 +12,24 @@ from collections.abc import Callable
 import meetpoint
 from test_dial import PAYLOAD, TwoNodes, node
 
+# The SDK accepts this much immediately, long before it has sent it.
+BURST = PAYLOAD[:200_000]
 # Dropping a node would also deliver its data.
 KEPT: list[object] = []
 
 
-async def write() -> tuple[meetpoint.Node, asyncio.StreamWriter]:
+async def write(data: bytes) -> tuple[meetpoint.Node, asyncio.StreamWriter]:
     worker = await node(f"worker-{os.getpid()}").start()
     _, writer = await worker.dial("acceptor", "test")
     KEPT.extend([worker, writer])
 
-    writer.write(PAYLOAD)
+    writer.write(data)
     return worker, writer
 
 
 def write_and_return() -> None:
     async def work() -> None:
-        worker, _ = await write()
+        worker, _ = await write(PAYLOAD)
         send = await (await worker.connect("acceptor")).open_uni()
         await send.write(PAYLOAD)
         await send.finish()
@@ -46,7 +48,7 @@ def write_in_a_thread_that_outlives_the_target() -> None:
 
 def close_and_die() -> None:
     async def work() -> None:
-        _, writer = await write()
+        _, writer = await write(BURST)
         writer.close()
         await writer.wait_closed()
         os._exit(0)
@@ -84,7 +86,9 @@ class Workers(TwoNodes):
         await self.expect_both("fork", write_in_a_thread_that_outlives_the_target)
 
     async def test_a_process_can_die_after_wait_closed(self) -> None:
-        await asyncio.gather(asyncio.to_thread(run, "spawn", close_and_die), self.expect_stream())
+        worker = asyncio.to_thread(run, "spawn", close_and_die)
+        _, (reader, _) = await asyncio.gather(worker, self.accept())
+        self.assertTrue(await reader.read() == BURST)
 
     async def test_wait_closed_raises_if_the_data_was_not_delivered(self) -> None:
         async with node("impatient", linger=0.1) as impatient:
