@@ -14,6 +14,7 @@ mod documents;
 mod explain;
 mod formation;
 mod guide;
+mod installed;
 mod internet;
 mod invited;
 mod isolation;

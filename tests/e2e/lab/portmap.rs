@@ -9,14 +9,14 @@ use meetpoint_test_support::lab::{lab_or_skip, skip};
 use meetpoint_test_support::poll::poll;
 
 /// The router's rules that forward a port to a host.
-fn mappings(router: &Host) -> Vec<String> {
+pub(super) fn mappings(router: &Host) -> Vec<String> {
     let output =
         router.command("nft").args(["list", "table", "inet", "miniupnpd"]).output().expect("nft runs");
     let rules = String::from_utf8_lossy(&output.stdout);
     rules.lines().filter(|line| line.contains("dnat ip to")).map(|line| line.trim().to_owned()).collect()
 }
 
-fn home(lab: &mut Lab, kind: NatKind) -> Option<(Host, Host)> {
+pub(super) fn home(lab: &mut Lab, kind: NatKind) -> Option<(Host, Host)> {
     let mut gateway = match lab.gateway(kind) {
         Ok(gateway) => gateway,
         Err(error) if error.is_unavailable() => {
