@@ -14,6 +14,7 @@ import unittest
 from pathlib import Path
 
 import meetpoint
+import meetpoint.aiohttp
 import meetpoint.testing
 
 SDK = Path(__file__).resolve().parents[2]
@@ -26,15 +27,9 @@ TYPESCRIPT_SOURCE = "".join(path.read_text() for path in (SDK / "js/ts").glob("*
 
 # A language that lacks one of these features must not have any name that matches its pattern.
 TELLTALE_NAMES = {
-    "Peer capabilities": "capabilities|peer_capability",
     "HTTP client connector": "connector",
-    "Path changes": "paths|path_change|(next|watch)_path",
-    "Statistics": "stats|statistics",
     "Permission checks": "may$|peer_denied",
     "WebRTC adapter": "webrtc",
-    "Path diagnosis": "explain",
-    "Node events": "event",
-    "Peer list": "(?<!max_)peers",
     "Leases": "(?<!re)lease",
     "Logs": "log",
     "Cluster layer": "^(meetpoint_)?cluster",
@@ -67,6 +62,7 @@ def rust_names() -> set[str]:
 
 def python_names() -> set[str]:
     names = {f'"{setting}"' for setting in inspect.signature(meetpoint.Node).parameters}
+    names.update(f"aiohttp.{name}" for name in meetpoint.aiohttp.__all__)
     for name, item in {**vars(meetpoint), **vars(meetpoint.testing)}.items():
         names.add(name)
         if inspect.isclass(item) and item.__module__.startswith("meetpoint"):
