@@ -16,7 +16,7 @@ from contextlib import suppress
 from meetpoint import Node, RecvStream
 
 MESSAGE = bytes(100)
-MESSAGES_PER_RUN = 100_000
+MESSAGES_PER_RUN = int(os.environ.get("MESSAGES_PER_RUN", "100000"))
 RUNS = 3
 
 
