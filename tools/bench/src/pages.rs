@@ -54,6 +54,9 @@ pub enum Case {
     Clean,
     /// A download on the same line with 1 % loss, compared with a plain reliable data channel.
     Loss,
+    /// A download from another page, compared with a plain reliable data channel. Only the CPU
+    /// limits the rate.
+    Fast,
     /// A download in Node.js, compared with the Rust SDK. Only the CPU limits the rate.
     Node,
 }
@@ -87,6 +90,7 @@ pub fn run(args: &PagesArgs) -> Result<(), HarnessError> {
             }
             Case::Clean => (args.browser().name(), repeat(clean)?),
             Case::Loss => (args.browser().name(), repeat(loss)?),
+            Case::Fast => (args.browser().name(), repeat(|rig| Ok(fast(rig)))?),
             Case::Node => ("download", repeat(node)?),
         };
         println!("{}", medians(&format!("{case:?}"), &[Series { name: name.to_owned(), rounds }]));
@@ -170,17 +174,31 @@ fn loss(rig: &Rig<'_>) -> Result<Vec<Figure>, HarnessError> {
     // A new switch repeats the same pattern of losses.
     drop(switch);
     let _switch = rig.limit(&rig.home, LOSSY)?;
+    Ok(compare_with_plain_channel(rig, &page, &rig.open(&rig.office), ours))
+}
+
+fn fast(rig: &Rig<'_>) -> Vec<Figure> {
     let sender = rig.open(&rig.office);
+    sender.eval(&format!("serve({})", rig.options()));
+    let page = rig.open(&rig.home);
+    let ours = transfer(rig, &page, "download");
+
+    sender.eval("leave()");
+    compare_with_plain_channel(rig, &page, &sender, ours)
+}
+
+/// Downloads over a plain reliable data channel, and compares its rate with `ours`, in Mbit/s.
+fn compare_with_plain_channel(rig: &Rig<'_>, page: &Page, sender: &Page, ours: f64) -> Vec<Figure> {
     let offer = page.eval(&format!("describePlainChannel('{}')", SERVER_ADDRS[0]));
     let answer = sender.eval(&format!("describePlainChannel('{}', {offer})", SERVER_ADDRS[0]));
     let plain = page.eval(&format!("downloadOverPlainChannel({answer}, {})", rig.args.seconds));
     let plain = plain.as_f64().expect("a number");
 
-    Ok(vec![
+    vec![
         figure("Meetpoint, Mbit/s", ours, 1),
         figure("plain data channel, Mbit/s", plain, 1),
         figure("ratio", ours / plain, 2),
-    ])
+    ]
 }
 
 fn node(rig: &Rig<'_>) -> Result<Vec<Figure>, HarnessError> {

@@ -1,5 +1,5 @@
 // @ts-check
-// The page's side of `meetpoint-bench pages`. Its peer is sdk/examples/speed.rs.
+// The page's side of `meetpoint-bench pages`. Its peer is sdk/examples/speed.rs, or another page.
 
 import { join, load } from 'meetpoint';
 
@@ -66,9 +66,8 @@ export async function download(seconds) {
  */
 export async function upload(seconds) {
   const stream = await begin('u');
-  const zeros = new ReadableStream({ pull: (controller) => controller.enqueue(new Uint8Array(CHUNK_BYTES)) });
   // The upload ends when the stream is aborted.
-  zeros.pipeTo(stream.writable).catch(() => {});
+  zeros().pipeTo(stream.writable).catch(() => {});
 
   const reader = stream.readable.getReader();
   const reports = [];
@@ -81,6 +80,20 @@ export async function upload(seconds) {
   end(stream);
   const bytes = new DataView(Uint8Array.from(reports).buffer).getBigUint64(8 * (seconds - 1));
   return rate(Number(bytes), 1000 * seconds);
+}
+
+/**
+ * Joins as the peer of another page's `start` and `download`.
+ *
+ * @param {Parameters<typeof join>[0]} options
+ */
+export async function serve(options) {
+  node = await join({ ...options, name: PEER, listen: PEER });
+
+  void (async () => {
+    // A download fails when the other page aborts it.
+    for await (const stream of node.listen(PEER)) respond(stream).catch(() => {});
+  })();
 }
 
 export function leave() {
@@ -131,6 +144,18 @@ export async function downloadOverPlainChannel(answer, seconds) {
   plainChannel.send('start');
   await new Promise((resolve) => setTimeout(resolve, 1000 * seconds));
   return rate(bytes, performance.now() - started);
+}
+
+/** @param {Stream} stream */
+async function respond(stream) {
+  const { value } = await stream.readable.getReader().read();
+
+  if (new TextDecoder().decode(value) === 'd') await zeros().pipeTo(stream.writable);
+  else await send(stream, '!');
+}
+
+function zeros() {
+  return new ReadableStream({ pull: (controller) => controller.enqueue(new Uint8Array(CHUNK_BYTES)) });
 }
 
 /** @param {string} test */
