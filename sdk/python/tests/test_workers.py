@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import multiprocessing
 import os
+import signal
 import threading
 import unittest
 from collections.abc import Callable
@@ -56,6 +57,11 @@ def close_and_die() -> None:
     asyncio.run(work())
 
 
+def listen_forever() -> None:
+    KEPT.append(asyncio.run(node("frozen", listen="test").start()))
+    threading.Event().wait()
+
+
 def run(method: str, target: Callable[..., None], *arguments: object) -> None:
     process = multiprocessing.get_context(method).Process(target=target, args=arguments)
     process.start()
@@ -91,16 +97,20 @@ class Workers(TwoNodes):
         self.assertTrue(await reader.read() == BURST)
 
     async def test_wait_closed_raises_if_the_data_was_not_delivered(self) -> None:
+        peer = multiprocessing.get_context("spawn").Process(target=listen_forever)
+        peer.start()
+        self.addCleanup(peer.join)
+        self.addCleanup(peer.kill)
+
         async with node("impatient", linger=0.1) as impatient:
-            _, writer = await impatient.dial("acceptor", "test")
-            await self.accept()
-            await self.acceptor.suspend()
+            _, writer = await impatient.dial_when_present("frozen", "test")
+            os.kill(peer.pid, signal.SIGSTOP)
+            await asyncio.to_thread(os.waitpid, peer.pid, os.WUNTRACED)
 
             writer.write(b"lost")
             writer.close()
             with self.assertRaises(ConnectionAbortedError):
                 await writer.wait_closed()
-            await self.acceptor.resume()
 
 
 if __name__ == "__main__":
