@@ -540,7 +540,8 @@ void meetpoint_connection_free(meetpoint_connection *connection);
 /* ---- Send streams ---- */
 
 /* Writes all of `data`, blocking until the stream has accepted it. If the call returns
- * MEETPOINT_TIMEOUT, the data is still sent in full, so do not write it again. */
+ * MEETPOINT_TIMEOUT, the rest of the data stays queued, so do not write it again. Leaving does not
+ * wait for that rest, and the peer's read then fails. To wait for it, finish the stream. */
 meetpoint_status meetpoint_send_write(const meetpoint_send *send, const void *data, size_t length);
 
 /* Finishes the stream, signaling that no more data will be written. Blocks until pending writes

@@ -34,7 +34,8 @@ class SendStream:
     async def write(self, data: Data) -> None:
         """Sends `data`, and waits until the stream has taken all of it.
 
-        If the task is cancelled meanwhile, all of it is sent nevertheless: `reset` gives the stream up.
+        If the task is canceled, the rest stays queued. Call `finish` to wait for it, or `reset` to
+        discard it. If the node leaves first, the peer's read fails.
         """
         await complete(self._native.write(as_bytes(data)))
 
