@@ -1,4 +1,4 @@
-//! Carries QUIC packets and connectivity checks in WebRTC data channels, one per message.
+//! Carries QUIC packets and connectivity checks in WebRTC data channels.
 //!
 //! [`DataChannels`] has three implementations with the same functions. A page uses the browser's
 //! `RTCPeerConnection`, a native node with the `browsers` feature uses its main socket, and any
@@ -20,6 +20,8 @@ use crate::socket::demux::StunDatagram;
 use crate::socket::jumbo::BASE_PACKET_LEN;
 use crate::socket::paths::{Sources, SyntheticAddr};
 
+#[cfg(any(target_family = "wasm", test))]
+mod bundles;
 #[cfg(all(not(target_family = "wasm"), feature = "browsers"))]
 mod native;
 #[cfg(not(any(target_family = "wasm", feature = "browsers")))]
@@ -34,7 +36,7 @@ pub(crate) use none::DataChannels;
 #[cfg(target_family = "wasm")]
 pub(crate) use web::DataChannels;
 
-/// The longest message that is accepted. A sender splits longer packets into pieces.
+/// The longest message other than a bundle. A sender splits longer packets into pieces.
 const MAX_MESSAGE_LEN: usize = BASE_PACKET_LEN as usize;
 
 /// An event of the data channel to a peer.

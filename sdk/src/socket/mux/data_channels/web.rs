@@ -15,7 +15,7 @@ use meetpoint_agent::data_channel::{
     DataChannelEnd, DataChannelEvent, DataChannelId, DataChannelSetup, Description, IceCandidate,
     MAX_CANDIDATES,
 };
-use meetpoint_io::time::sleep;
+use meetpoint_io::time::{Instant, sleep};
 use meetpoint_io::web::{self, Listener, property};
 use parking_lot::Mutex;
 use quinn::udp::RecvMeta;
@@ -23,7 +23,8 @@ use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 use wasm_bindgen::{JsCast as _, JsValue};
 
-use super::{Link, MAX_MESSAGE_LEN, Mux, Sources, count};
+use super::bundles::{ANNOUNCEMENT, Bundler, MAX_BUNDLE_LEN, PACKET_LEN};
+use super::{Link, Mux, Sources, count};
 
 mod rtc;
 
@@ -51,6 +52,7 @@ struct Entry {
     steps: mpsc::Sender<Step>,
     closed: CancellationToken,
     remote_addr: Option<SocketAddr>,
+    bundler: Bundler,
 }
 
 enum Step {
@@ -74,7 +76,13 @@ impl DataChannels {
 
         let (steps, queued) = mpsc::channel(MAX_QUEUED_STEPS);
         let closed = CancellationToken::new();
-        let entry = Entry { rtc: None, steps: steps.clone(), closed: closed.clone(), remote_addr: None };
+        let entry = Entry {
+            rtc: None,
+            steps: steps.clone(),
+            closed: closed.clone(),
+            remote_addr: None,
+            bundler: Bundler::default(),
+        };
         self.0.lock().insert(link.id, entry);
 
         let mux = Arc::clone(mux);
@@ -130,18 +138,21 @@ impl DataChannels {
         }
     }
 
-    /// Sends each segment of `contents` as one message.
+    /// Sends the segments of `contents`, as separate messages or in bundles.
     pub(crate) fn send(&self, mux: &Mux, id: DataChannelId, contents: &[u8], segment_len: usize) {
-        let channels = self.0.lock();
-        let Some(Entry { rtc: Some(Rtc { channel, .. }), closed, .. }) = channels.get(&id) else {
+        let mut channels = self.0.lock();
+        let Some(Entry { rtc: Some(Rtc { channel, .. }), closed, bundler, .. }) = channels.get_mut(&id)
+        else {
             return count(&mux.counters.no_path, 1);
         };
 
-        for packet in contents.chunks(segment_len) {
+        let message_len = bundler.on_send(Instant::now(), contents.len(), segment_len);
+        for message in contents.chunks(message_len) {
+            let packets = message.len().div_ceil(segment_len) as u64;
             if channel.buffered_amount() > MAX_BUFFERED_BYTES {
-                count(&mux.counters.send_failed, 1);
-            } else if channel.send(packet).is_err() {
-                count(&mux.counters.send_failed, 1);
+                count(&mux.counters.send_failed, packets);
+            } else if channel.send(message).is_err() {
+                count(&mux.counters.send_failed, packets);
                 // The browser only reports a closure after the peer has confirmed it.
                 if channel.is_closing() {
                     return closed.cancel();
@@ -318,17 +329,24 @@ impl Negotiation {
     }
 }
 
-/// Moves a message into one of the socket's bounded queues.
+/// Moves the packets of a message into the socket's bounded queues.
 fn receive(mux: &Mux, link: &Link, event: &web_sys::MessageEvent) {
-    let mut buffer = [0; MAX_MESSAGE_LEN];
+    let has_valid_len = |data: &ArrayBuffer| (1..=MAX_BUNDLE_LEN).contains(&(data.byte_length() as usize));
+    let Some(data) = event.data().dyn_into().ok().filter(has_valid_len) else {
+        return count(&mux.counters.stray, 1);
+    };
+    let message = Uint8Array::new(&data).to_vec();
 
-    if let Some(data) = event.data().dyn_ref::<ArrayBuffer>()
-        && let Some(message) = buffer.get_mut(..data.byte_length() as usize)
-    {
-        Uint8Array::new(data).copy_to(message);
-        link.deliver(mux, &mux.paths.sources(), message);
-    } else {
-        count(&mux.counters.stray, 1);
+    let channels = &mux.data_channels;
+    if channels.0.lock().get_mut(&link.id).is_some_and(|entry| entry.bundler.on_receive(&message)) {
+        channels.send(mux, link.id, ANNOUNCEMENT, ANNOUNCEMENT.len());
+    }
+
+    if message != ANNOUNCEMENT {
+        let sources = mux.paths.sources();
+        for packet in message.chunks(PACKET_LEN) {
+            link.deliver(mux, &sources, packet);
+        }
     }
 }
 
