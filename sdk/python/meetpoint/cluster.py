@@ -55,7 +55,7 @@ from .messages import Broadcast, Handler, Payload, Received, Subscription, Topic
 from .node import Node, Protocol
 from .start import NotStarted, Texts, pairs, require_full_build
 from .transactions import Participant, Transaction, take_part
-from .workers import leave_when_worker_exits
+from .exiting import leave_when_worker_exits
 
 __all__ = [
     "Broadcast",

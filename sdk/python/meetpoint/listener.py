@@ -29,6 +29,9 @@ class Listener:
     As an asynchronous context manager, it closes at the end of the block.
     """
 
+    sockets: tuple[()] = ()
+    """Always empty. It exists for code that expects an `asyncio.Server`."""
+
     def __init__(
         self, native: _native.Listener, service: str, handler: _Handler | None, limit: int
     ) -> None:
@@ -37,6 +40,7 @@ class Listener:
         self._service = service
         self._handler = handler
         self._limit = limit
+        self._loop = asyncio.get_running_loop()
         self._closed = asyncio.Event()
 
         if handler is not None:
@@ -62,6 +66,13 @@ class Listener:
             await self.wait_closed()
         finally:
             self.close()
+
+    async def start_serving(self) -> None:
+        """Does nothing, because a listener serves from the moment that it is created."""
+
+    def get_loop(self) -> asyncio.AbstractEventLoop:
+        """Returns the event loop in which the listener was created."""
+        return self._loop
 
     def is_serving(self) -> bool:
         """Returns True until the listener is closed."""

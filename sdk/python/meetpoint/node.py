@@ -23,7 +23,7 @@ from .rooms import Room, RoomMember
 from .start import NotStarted, Texts, pairs
 from .streams import LIMIT
 from .transport import StreamHandler, StreamPair
-from .workers import leave_when_worker_exits
+from .exiting import leave_when_worker_exits
 
 if TYPE_CHECKING:
     from ssl import SSLContext

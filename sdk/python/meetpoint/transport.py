@@ -7,6 +7,7 @@ it. Its write buffer is in the native library, which keeps sending after the eve
 from __future__ import annotations
 
 import asyncio
+import sys
 from asyncio import constants, transports
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -78,6 +79,7 @@ class StreamTransport(transports._FlowControlMixin):
 
         self._buffered_bytes = 0
         self._has_written_eof = False
+        self._tls_flow_control: Callable[[], None] | None = None
 
         # As with a socket, a task that `connection_made` creates starts before any data arrives.
         self._call_soon(self._schedule_read)
@@ -94,6 +96,12 @@ class StreamTransport(transports._FlowControlMixin):
 
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
         self._protocol = protocol
+
+        # Since Python 3.11, a paused TLS layer keeps data in its own buffer, which would be lost
+        # when the node leaves. It is therefore never paused, and applies its limits to our buffer.
+        self._tls_flow_control = getattr(protocol, "_control_app_writing", None)
+        if self._tls_flow_control is not None:
+            self._protocol._get_write_buffer_size = self.get_write_buffer_size
 
     def is_reading(self) -> bool:
         return not self._is_reading_paused and not self._is_closing
@@ -117,7 +125,8 @@ class StreamTransport(transports._FlowControlMixin):
             self._call_soon(self._flush)
 
         self._buffered_bytes += len(data)
-        self._maybe_pause_protocol()
+        if self._tls_flow_control is None:
+            self._maybe_pause_protocol()
 
     def can_write_eof(self) -> bool:
         return True
@@ -134,7 +143,7 @@ class StreamTransport(transports._FlowControlMixin):
         return self._is_closing
 
     def close(self) -> None:
-        if self._stream is None or self._is_closing:
+        if self._stream is None or self._is_closing or sys.is_finalizing():
             return
 
         self._update_info()
@@ -219,7 +228,13 @@ class StreamTransport(transports._FlowControlMixin):
         if self._buffered_bytes > 0:
             self._flush()
 
-        self._maybe_resume_protocol()
+        self._maybe_resume_writing()
+
+    def _maybe_resume_writing(self) -> None:
+        if self._tls_flow_control is None:
+            self._maybe_resume_protocol()
+        else:
+            self._tls_flow_control()
 
     def _poll_close(self, closing: _native.Operation[None], _wakeup: object = None) -> None:
         if self._stream is None:
@@ -233,16 +248,19 @@ class StreamTransport(transports._FlowControlMixin):
 
         if wakeup is None:
             self._buffered_bytes = 0
-            self._maybe_resume_protocol()
+            self._maybe_resume_writing()
             self._release(None)
         else:
             wakeup.add_done_callback(partial(self._poll_close, closing))
 
     def _force_close(self, error: Exception | None) -> None:
         """Aborts the stream. asyncio's TLS layer calls this method by name."""
-        if self._stream is not None:
+        # When the TLS shutdown times out, a slow reader must still get the remaining data.
+        is_slow = self._tls_flow_control is not None and isinstance(error, TimeoutError)
+        if self._stream is not None and not is_slow:
             self._stream.abort()
-            self._release(error)
+
+        self._release(error)
 
     def _release(self, error: BaseException | None) -> None:
         """Drops the native stream and notifies the protocol, unless that has already happened."""

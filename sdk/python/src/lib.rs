@@ -28,8 +28,6 @@ mod testing;
 /// See the package's `_native.pyi`.
 #[pyo3::pymodule]
 mod _native {
-    use pyo3::prelude::*;
-
     #[pymodule_export]
     const VERSION: &str = env!("CARGO_PKG_VERSION");
     #[pymodule_export]
@@ -62,11 +60,4 @@ mod _native {
     #[cfg(feature = "cluster")]
     #[pymodule_export]
     use crate::testing::TestServer;
-
-    #[pymodule_init]
-    fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
-        let register = module.py().import("atexit")?.getattr("register")?;
-        register.call1((module.getattr("stop")?,))?;
-        Ok(())
-    }
 }

@@ -11,12 +11,15 @@
 use std::iter::once;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::thread::{Builder, JoinHandle};
+use std::thread::{Builder, JoinHandle, sleep};
+use std::time::Duration;
 use std::{io, mem};
 
 use meetpoint_bindings::{leave_all, runtime};
 use parking_lot::{Mutex, MutexGuard};
 use pyo3::prelude::*;
+
+const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A function that needs the interpreter.
 pub(crate) type Callback = Box<dyn FnOnce(Python<'_>) + Send>;
@@ -65,14 +68,13 @@ fn run(queue: &Receiver<Callback>) {
     }
 }
 
-/// Lets the nodes leave and ends the thread for good, when the interpreter is about to end.
+/// Stops the thread permanently and lets the nodes leave, when the interpreter is about to exit.
 #[pyfunction]
-pub(crate) fn stop(py: Python<'_>) {
+pub(crate) fn stop(py: Python<'_>) -> PyResult<()> {
     let (callbacks, _) = mpsc::channel();
     let last = thread().replace(PythonThread { callbacks, handle: None });
     // The thread may wait for the interpreter's lock.
     py.detach(|| {
-        leave_all();
         if let Some(PythonThread { callbacks, handle: Some(handle) }) = last {
             drop(callbacks);
             // A process that was forked has no such thread.
@@ -82,4 +84,20 @@ pub(crate) fn stop(py: Python<'_>) {
             }
         }
     });
+
+    leave_unless_interrupted(py)
+}
+
+/// Leaving can take a minute if a peer has stalled, so Ctrl-C must be able to interrupt it.
+fn leave_unless_interrupted(py: Python<'_>) -> PyResult<()> {
+    let Ok(leaving) = Builder::new().spawn(leave_all) else {
+        py.detach(leave_all);
+        return Ok(());
+    };
+
+    while !leaving.is_finished() {
+        py.detach(|| sleep(SIGNAL_CHECK_INTERVAL));
+        py.check_signals()?;
+    }
+    Ok(())
 }

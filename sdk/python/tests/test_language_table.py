@@ -34,7 +34,7 @@ TELLTALE_NAMES = {
     "Logs": "log",
     "Cluster layer": "^(meetpoint_)?cluster",
     "Directory": "directory",
-    "Custom server discovery": "source",
+    "Custom server discovery": "(?<!re)source",
     "Test server": "test_?server",
 }
 

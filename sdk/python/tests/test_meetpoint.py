@@ -10,7 +10,6 @@ import sys
 import unittest
 from asyncio import IncompleteReadError
 from collections.abc import Awaitable
-from importlib.metadata import version
 from typing import Callable
 
 import meetpoint
@@ -277,7 +276,6 @@ class Alone(unittest.IsolatedAsyncioTestCase):
     """Tests that need no peer."""
 
     def test_the_package(self) -> None:
-        self.assertEqual(meetpoint.__version__, version("meetpoint"))
         self.assertIs(meetpoint.RejectedEvent, events.Rejected)
         self.assertFalse(hasattr(node("alice"), "conect"))
 

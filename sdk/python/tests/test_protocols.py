@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+from unittest.mock import Mock
 
 import meetpoint
 from test_dial import PAYLOAD, TwoNodes, echo
@@ -77,6 +78,28 @@ class Factories(TwoNodes):
         self.assertEqual(transport.get_extra_info("peer").id, self.acceptor.id)
         await sink.lost
         self.assertTrue(sink.received == PAYLOAD)
+
+    async def test_tls_has_backpressure_and_delivers_when_the_node_leaves(self) -> None:
+        server, client = tls_contexts()
+        sink = Sink()
+        await self.acceptor.create_server(lambda: sink, "tls", ssl=server)
+        source = Mock(asyncio.Protocol)
+        resumed = asyncio.Event()
+        source.resume_writing.side_effect = resumed.set
+        connect = self.dialer.create_connection
+        transport, _ = await connect(lambda: source, "acceptor", "tls", ssl=client)
+
+        transport.write(PAYLOAD)
+        source.pause_writing.assert_called_once()
+        await resumed.wait()
+
+        transport.write(PAYLOAD)
+        transport.write(b"last")
+        transport.close()
+        await self.dialer.leave()
+
+        await sink.lost
+        self.assertTrue(sink.received == PAYLOAD * 2 + b"last")
 
     async def test_a_failing_factory_resets_only_its_stream(self) -> None:
         with self.assertRaisesRegex(meetpoint.ArgumentError, "callable"):

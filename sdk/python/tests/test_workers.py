@@ -1,4 +1,4 @@
-"""Tests delivery from processes that skip `atexit`. The environment is that of test_dial.py."""
+"""Tests delivery from processes that are exiting. The environment is that of test_dial.py."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import multiprocessing
 import os
 import signal
+import sys
 import threading
 import unittest
 from collections.abc import Callable
@@ -69,6 +70,12 @@ def run(method: str, target: Callable[..., None], *arguments: object) -> None:
     assert process.exitcode == 0
 
 
+async def run_script(script: str) -> asyncio.subprocess.Process:
+    return await asyncio.create_subprocess_exec(
+        sys.executable, "-Bc", script, cwd=os.path.dirname(__file__), stderr=asyncio.subprocess.PIPE
+    )
+
+
 class Workers(TwoNodes):
     async def expect_stream(self) -> None:
         reader, _ = await self.accept()
@@ -90,6 +97,24 @@ class Workers(TwoNodes):
 
     async def test_nodes_keep_working_until_the_last_thread_exits(self) -> None:
         await self.expect_both("fork", write_in_a_thread_that_outlives_the_target)
+
+    async def test_earlier_exit_handlers_can_still_use_a_node(self) -> None:
+        child = await run_script(
+            "import atexit; atexit.register(lambda: t.write_and_return()); import test_workers as t"
+        )
+        await asyncio.gather(child.communicate(), self.expect_stream(), self.expect_connection())
+
+    async def test_a_signal_interrupts_the_delivery_at_exit(self) -> None:
+        child = await run_script(
+            "from test_workers import *; asyncio.run(write(PAYLOAD * 10));"
+            "signal.signal(signal.SIGALRM, signal.default_int_handler); signal.alarm(1)"
+        )
+        _, writer = await self.accept()
+
+        _, errors = await child.communicate()
+        self.assertIn(b"KeyboardInterrupt", errors)
+        # The stream would have been aborted if the child had waited for the stall timeout.
+        self.assertIsNone(writer.get_extra_info("close_reason"))
 
     async def test_a_process_can_die_after_wait_closed(self) -> None:
         worker = asyncio.to_thread(run, "spawn", close_and_die)

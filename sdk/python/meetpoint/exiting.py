@@ -1,10 +1,8 @@
-"""Lets the nodes of a `multiprocessing` worker deliver their data before it exits.
-
-The `fork` and `forkserver` start methods exit with `os._exit`, which skips our `atexit` handler.
-"""
+"""Lets the remaining nodes deliver their data before the process exits."""
 
 from __future__ import annotations
 
+import atexit
 import sys
 import threading
 from functools import cache
@@ -15,9 +13,34 @@ from . import _native
 EXIT_PRIORITY = -1000
 
 
+class _LastExitHandler:
+    """Leaves after all other `atexit` handlers, which may still use a node to flush their logs.
+
+    Handlers run in reverse order of registration, but are only released after the last one.
+    """
+
+    def __init__(self) -> None:
+        # A handler that is registered during the exit is released without being called.
+        self._is_exiting = not threading.main_thread().is_alive()
+
+    def __call__(self) -> None:
+        self._is_exiting = True
+
+    def __del__(self) -> None:
+        # `multiprocessing` also releases the handlers when it starts a worker.
+        if self._is_exiting:
+            _native.stop()
+
+
+atexit.register(_LastExitHandler())
+
+
 @cache
 def leave_when_worker_exits() -> None:
-    """Registers the exit handler if necessary. Call this after a node has started."""
+    """Registers a finalizer in a `multiprocessing` worker. Call this after a node has started.
+
+    The `fork` and `forkserver` start methods exit with `os._exit`, which skips `atexit` handlers.
+    """
     if "multiprocessing" not in sys.modules:
         return
 
