@@ -40,6 +40,10 @@
  * The library installs no signal handlers, and its sockets never raise SIGPIPE in your threads.
  * Signals do not interrupt a call, and pthread_cancel() takes effect after the call has returned.
  *
+ * The library's threads run until the process exits. If main() calls pthread_exit() on Linux, the
+ * library calls exit(0) after your last thread has terminated. On other systems, or if another
+ * thread has loaded the library, you must call exit() yourself.
+ *
  * If you call fork() after starting a node or creating a poller, the child cannot use the library:
  * calls return MEETPOINT_START, and freeing a handle has no effect. The parent is not affected.
  * All descriptors are closed on exec(). */

@@ -19,6 +19,8 @@ mod diagnostics;
 mod error;
 mod events;
 mod ffi;
+#[cfg(target_os = "linux")]
+mod last_thread;
 mod listener;
 mod member;
 mod node;

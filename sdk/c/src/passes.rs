@@ -12,7 +12,7 @@ use tokio::task::spawn_blocking;
 use crate::call::enter_without_runtime;
 use crate::error::{Status, c_text};
 use crate::ffi::Buffer;
-use crate::process;
+use crate::process::{self, SignalMask};
 use crate::wait::block_on;
 
 /// The size of the buffer for a pass. It exceeds the longest pass, so the SDK refuses one that was cut off.
@@ -24,6 +24,7 @@ pub(crate) type FetchPass = extern "C" fn(*mut c_void, *const c_char, *mut c_cha
 struct Callback {
     fetch: FetchPass,
     context: *mut c_void,
+    signals: SignalMask,
 }
 
 // SAFETY: the header says that the function gets its context in threads of the library, one call at a time.
@@ -39,7 +40,8 @@ impl Callback {
         let key = c_text(key.to_string());
         // The last byte stays zero.
         let mut buffer = vec![0_u8; PASS_SIZE + 1];
-        let status = (self.fetch)(self.context, key.as_ptr(), buffer.as_mut_ptr().cast(), PASS_SIZE);
+        let fetch = || (self.fetch)(self.context, key.as_ptr(), buffer.as_mut_ptr().cast(), PASS_SIZE);
+        let status = self.signals.apply_during(fetch);
         if status != 0 {
             return Err(format!("the pass callback returned {status}"));
         }
@@ -52,7 +54,7 @@ pub(crate) struct Backend(Arc<Mutex<Option<Callback>>>);
 
 impl Backend {
     pub(crate) fn new(fetch: FetchPass, context: *mut c_void) -> Self {
-        Self(Arc::new(Mutex::new(Some(Callback { fetch, context }))))
+        Self(Arc::new(Mutex::new(Some(Callback { fetch, context, signals: SignalMask::current() }))))
     }
 
     /// Returns a function that makes a builder fetch its passes from this backend.

@@ -1,10 +1,13 @@
-//! Adapts the library to the life of a C process: exit, unloading and thread cancellation.
+//! Adapts the library to the life of a C process: exit, unloading, signals and thread cancellation.
 
 use std::cell::Cell;
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
+
+#[cfg(unix)]
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 
 /// How long the process gets to terminate after its nodes have left, before other threads see the
 /// resulting errors. It is limited in case a later exit handler joins one of those threads.
@@ -63,6 +66,37 @@ pub(crate) fn without_cancellation<T>(body: impl FnOnce() -> T) -> T {
     }
 }
 
+/// The signal mask of an application's thread, for running its callbacks. With the library's mask,
+/// any program that a callback starts would ignore SIGTERM.
+pub(crate) struct SignalMask(#[cfg(unix)] SigSet);
+
+#[cfg(unix)]
+impl SignalMask {
+    pub(crate) fn current() -> Self {
+        Self(SigSet::thread_get_mask().unwrap_or_else(|_| SigSet::all()) | Signal::SIGPIPE)
+    }
+
+    pub(crate) fn apply_during<T>(&self, body: impl FnOnce() -> T) -> T {
+        let previous = self.0.thread_swap_mask(SigmaskHow::SIG_SETMASK);
+        let result = body();
+
+        // These calls only fail if their arguments are invalid.
+        let _ = previous.and_then(|mask| mask.thread_set_mask());
+        result
+    }
+}
+
+#[cfg(not(unix))]
+impl SignalMask {
+    pub(crate) fn current() -> Self {
+        Self()
+    }
+
+    pub(crate) fn apply_during<T>(&self, body: impl FnOnce() -> T) -> T {
+        body()
+    }
+}
+
 /// Makes the remaining nodes leave at exit, after the application's destructors have used them.
 /// Calling `atexit` here would be too late, because handlers run in reverse order of registration.
 #[cfg(unix)]
@@ -89,6 +123,8 @@ pub(crate) fn install_hooks() {
 
     // Linkers omit the members of a static library that nothing refers to.
     std::hint::black_box(&HOOK);
+    #[cfg(target_os = "linux")]
+    std::hint::black_box(&crate::last_thread::HOOK);
 }
 
 #[cfg(unix)]

@@ -105,6 +105,31 @@ static void signal_masks() {
     }
 }
 
+static void main_thread_exits_first() {
+    std::thread([main_thread = pthread_self()] {
+        static Client client;
+        pthread_join(main_thread, nullptr);
+    }).detach();
+
+    pthread_exit(nullptr);
+}
+
+static void signal_mask_of_the_pass_callback() {
+    auto fetch = [](void *was_called, const char *, char *, size_t) {
+        EXPECT(!is_blocked("/proc/thread-self", SIGTERM));
+        *static_cast<std::atomic<bool> *>(was_called) = true;
+        return 1;
+    };
+    const char *settings[] = {"server", getenv("MEETPOINT_URL"), nullptr};
+    std::atomic<bool> was_called{false};
+    meetpoint_attempt *attempt;
+
+    WORKS(meetpoint_node_begin_start(settings, fetch, &was_called, &attempt));
+    while (!was_called) std::this_thread::yield();
+    meetpoint_attempt_free(attempt);
+    Client client;
+}
+
 static void fork_before_start() {
     char key[MEETPOINT_KEY_SIZE];
     WORKS(meetpoint_new_key(key, sizeof key));
@@ -176,6 +201,8 @@ static const struct {
     CASE(canceled_thread_with_small_stack),
     CASE(frequent_signals),
     CASE(signal_masks),
+    CASE(main_thread_exits_first),
+    CASE(signal_mask_of_the_pass_callback),
     CASE(fork_before_start),
     CASE(fork_after_start),
     CASE(exec_inherits_nothing),
