@@ -61,7 +61,7 @@ def target_directory() -> Path:
 
 
 def export(release: Release, built: Path, destination: Path) -> None:
-    """Copies a binary or library out of the target directory, without debug information."""
+    """Copies a binary or library out of the target directory, and checks or strips it."""
     destination.parent.mkdir(parents=True, exist_ok=True)
     destination.unlink(missing_ok=True)
     if not release.is_dev:
@@ -95,6 +95,8 @@ def reproducible_environment(release: Release, env: dict[str, str], *flags: str)
     env = {name: value for name, value in env.items() if not name.startswith(FOREIGN_SETTINGS)}
     env["CARGO_ENCODED_RUSTFLAGS"] = "\x1f".join([*remap_flags(), *flags])
     env["CFLAGS"] = " ".join(f"-ffile-prefix-map={path}={name}" for path, name in build_paths().items())
+    # Zig adds debug information by default, which puts its own path into the static C library.
+    env["CFLAGS"] += " -g0"
     env["SOURCE_DATE_EPOCH"] = str(release.time)
     return env
 
