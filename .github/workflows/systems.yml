@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [test, languages, docker, install, benchmarks, fuzz, windows, macos, systems, packages, core, size, iroh, browsers]
+        step: [test, languages, docker, install, benchmarks, fuzz, windows, macos, systems, packages, core, size, iroh, browsers, frameworks]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # The tests install Debian's packages, and create namespaces as root.
