@@ -1,6 +1,6 @@
 //! The TCP-like stream of `dial` and `listen`, in a form that threads or tasks can share.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use meetpoint::{CloseReason, Connection, LINGER_EXPIRED, OwnedReadHalf, OwnedWriteHalf};
-use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _};
+use tokio::io::{AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _, copy, sink};
 use tokio::sync::Mutex;
 
 use crate::endpoint::Endpoint;
@@ -17,6 +17,9 @@ use crate::streams::{SendHalf, Sender};
 
 /// The most that [`ByteStream::read_some`] returns, which is the default buffer limit of `asyncio`.
 const MAX_READ_BYTES: usize = 64 * 1024;
+/// How much incoming data a closing stream discards. This is more than the buffers of a TCP
+/// connection usually hold. It is limited so that a peer cannot keep sending to no purpose.
+const MAX_DISCARDED_BYTES: u64 = 32 * 1024 * 1024;
 
 /// A bidirectional byte stream, which keeps its node alive.
 ///
@@ -118,8 +121,12 @@ impl ByteStream {
         let shutdown = self.shutdown();
 
         async move {
-            // The next step encounters the same error, and decides whether it matters.
-            let _ = shutdown.await;
+            tokio::select! {
+                biased;
+                // The next step encounters the same error, and decides whether it matters.
+                _ = shutdown => {}
+                () = self.discard_incoming() => {}
+            }
             let delivered = self.sender.half().await.delivered().await;
 
             self.connection.close_gracefully().await;
@@ -130,6 +137,15 @@ impl ByteStream {
     /// Closes both directions immediately and discards unsent data, like a TCP reset.
     pub fn abort(&self) {
         self.connection.close(0, "the stream was aborted");
+    }
+
+    /// Unblocks a peer that is also waiting to close the stream. This never completes.
+    pub async fn discard_incoming(&self) {
+        let mut reader = self.reader.lock().await;
+
+        // If the connection has failed, the queued writes report that.
+        let _ = copy(&mut (&mut *reader).take(MAX_DISCARDED_BYTES), &mut sink()).await;
+        pending::<()>().await;
     }
 }
 

@@ -101,6 +101,11 @@ export class WriteHalf {
     await Promise.allSettled([this.#finishing]);
   }
 
+  /** Discards a byte stream's incoming data if writes are queued, in case the peer is blocked too. */
+  unblockPeer(): void {
+    if (this.#writtenChunks < this.#queuedChunks) void handled(this.#handle.call("discard_incoming"));
+  }
+
   /** Sends EOF. Later writes fail with `error`, but closing the writable can still succeed. */
   finish(error?: MeetpointError): Promise<void> {
     this.#closeError ??= error;

@@ -46,6 +46,7 @@ export class Stream extends Link {
   /** Stops reading, delivers the data that has been written, and closes the stream. */
   async close(): Promise<void> {
     this.#reader.close();
+    this.#writer.unblockPeer();
     await this.flush();
 
     void this.#writer.finish();

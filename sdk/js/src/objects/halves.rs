@@ -42,6 +42,7 @@ impl Object for Half {
                 "write" => self.stream.write_unqueued(call.data).await?,
                 "finish" => self.stream.shutdown().await?,
                 "reset" => self.stream.abort(),
+                "discard_incoming" => self.stream.discard_incoming().await,
                 _ => return Err(call.unknown_method()),
             }
             value(())

@@ -46,6 +46,13 @@ export default {
     await far.close();
   },
 
+  async "both sides can close with unread data"({ alice, bob }) {
+    const streams = await streamPair(alice, bob);
+    const writes = streams.map(({ writable }) => writable.getWriter().write(new Uint8Array(3_000_000)));
+
+    await Promise.all([Promise.any(writes), ...streams.map((stream) => stream.close())]);
+  },
+
   async "writing a string aborts the stream"({ alice, bob }) {
     const [near, far] = await streamPair(alice, bob);
     await fails(near.writable.getWriter().write("text"), { kind: "argument", message: /TextEncoder/ });
