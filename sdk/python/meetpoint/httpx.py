@@ -117,7 +117,9 @@ class _Stream(httpcore.AsyncNetworkStream):
     def get_extra_info(self, info: str) -> object:
         # This is how the pool detects that the peer has closed an idle stream.
         if info == "is_readable":
-            return self._reader.at_eof() or self._writer.is_closing()
+            # The reader is outdated if the event loop has not been running.
+            has_closed = self._writer.get_extra_info("close_reason") is not None
+            return has_closed or self._reader.at_eof() or self._writer.is_closing()
         return self._writer.get_extra_info(info)
 
 

@@ -79,6 +79,7 @@ class StreamTransport(transports._FlowControlMixin):
 
         self._buffered_bytes = 0
         self._has_written_eof = False
+        self._deferred_error: BrokenPipeError | None = None
         self._tls_flow_control: Callable[[], None] | None = None
 
         # As with a socket, a task that `connection_made` creates starts before any data arrives.
@@ -119,6 +120,9 @@ class StreamTransport(transports._FlowControlMixin):
             raise RuntimeError("cannot call write() after write_eof()")
         if not data or self._stream is None or self._is_closing:
             return
+        if self._deferred_error is not None:
+            self._release(self._deferred_error)
+            return
 
         self._stream.write(data)
         if self._buffered_bytes == 0:
@@ -148,6 +152,7 @@ class StreamTransport(transports._FlowControlMixin):
 
         self._update_info()
         self._is_closing = True
+        self._pending_read = None
         self._call_soon(self._poll_close, self._stream.close())
 
     def abort(self) -> None:
@@ -220,7 +225,11 @@ class StreamTransport(transports._FlowControlMixin):
 
     def _on_flushed(self, size: int, flushed: asyncio.Future[None]) -> None:
         error = flushed.exception()
-        if error is not None or self._stream is None:
+        is_blocked = self._protocol_paused or self._buffered_bytes > self.get_write_buffer_limits()[1]
+        if isinstance(error, BrokenPipeError) and self._stream is not None and not is_blocked:
+            # As with TCP, only the next write fails, so the peer's last data can still be read.
+            self._deferred_error = error
+        elif error is not None or self._stream is None:
             self._release(error)
             return
 

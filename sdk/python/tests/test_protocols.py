@@ -115,6 +115,35 @@ class Factories(TwoNodes):
             self.assertIsInstance(self.reported.pop()["exception"], ZeroDivisionError)
 
 
+class Closing(TwoNodes):
+    async def test_both_sides_close_with_unread_data(self) -> None:
+        writers = [(await self.dial())[1], (await self.accept())[1]]
+        for writer in writers:
+            writer.write(bytes(5_000_000))
+            writer.close()
+
+        outcomes = await asyncio.gather(*(w.wait_closed() for w in writers), return_exceptions=True)
+        for outcome in filter(None, outcomes):
+            self.assertIsInstance(outcome, BrokenPipeError)
+
+    async def test_a_late_write_does_not_hide_the_response(self) -> None:
+        reader, writer = await self.dial()
+        _, peer = await self.accept()
+        peer.write(b"bye")
+        peer.close()
+        while writer.get_extra_info("close_reason") is None:
+            await asyncio.sleep(0.01)
+
+        writer.write(b"late")
+        while writer.transport.get_write_buffer_size():
+            await asyncio.sleep(0.01)
+        self.assertEqual(await reader.read(), b"bye")
+
+        writer.close()
+        with self.assertRaises(BrokenPipeError):
+            await writer.wait_closed()
+
+
 class LoopMethods(TwoNodes):
     async def test_sendfile(self) -> None:
         _, writer = await self.dial()
