@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import subprocess
+import threading
 import unittest
 from functools import partial
 
@@ -69,6 +70,14 @@ class Passes(unittest.IsolatedAsyncioTestCase):
             self.assertEqual(first.id, second.id)
         with self.assertRaisesRegex(meetpoint.StartError, "PEM"):
             await user("ann", key=key[:60]).start()
+
+    async def test_a_stuck_function_does_not_prevent_the_exit(self) -> None:
+        released = threading.Event()
+        self.addCleanup(released.set)
+        stuck = Node(URL, fetch_pass=lambda _: released.wait(), start_timeout=0.5)
+
+        with self.assertRaises(meetpoint.NoServer):
+            await soon(asyncio.to_thread(asyncio.run, stuck.start()))
 
     async def test_the_next_pass_is_fetched(self) -> None:
         asked: asyncio.Queue[str] = asyncio.Queue()
