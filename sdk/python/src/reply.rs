@@ -11,7 +11,7 @@ use crate::futures::{Exception, exception, future};
 /// A payload, or the reason why the callback failed.
 pub(crate) type Outcome = Result<Bytes, String>;
 
-/// The handle by which Python answers. If Python drops it unused, there is no answer.
+/// The handle that Python uses to respond. Dropping it unused sends no response.
 #[pyclass(frozen)]
 pub(crate) struct Reply {
     answer: Mutex<Option<oneshot::Sender<Outcome>>>,
@@ -20,7 +20,7 @@ pub(crate) struct Reply {
 }
 
 impl Reply {
-    /// A handle to answer with, and the receiver of that answer.
+    /// Returns a handle for responding, and the receiver of the response.
     pub(crate) fn new(max_bytes: usize) -> (Self, PendingReply) {
         let (answer, given) = oneshot::channel();
         let ended = CancellationToken::new();
@@ -37,7 +37,7 @@ impl Reply {
 
 #[pymethods]
 impl Reply {
-    /// Only the first answer counts.
+    /// Sends the response. Later calls have no effect.
     fn answer(&self, py: Python<'_>, payload: &[u8]) -> PyResult<()> {
         let len = payload.len();
         if len > self.max_bytes {
@@ -52,7 +52,7 @@ impl Reply {
         self.give(Err(reason));
     }
 
-    /// Waits until there is an answer, or nobody wants one any more.
+    /// Waits until Python has responded, or the caller has stopped waiting.
     fn ended<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let ended = self.ended.clone();
         future(py, async move {
@@ -62,7 +62,7 @@ impl Reply {
     }
 }
 
-/// The answer that Python gives. Dropping it ends the handler.
+/// The pending response from Python. Dropping it cancels the handler.
 pub(crate) struct PendingReply {
     pub(crate) given: oneshot::Receiver<Outcome>,
     _ended: DropGuard,
