@@ -91,11 +91,13 @@ impl<F: FnOnce() -> Result<(), Error>> Body<F> {
 fn on_new_thread(body: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     let body = Body(body);
     let timeout = TIMEOUT.get();
+    let runs_exit_handlers = process::RUNS_EXIT_HANDLERS.get();
     let failed = |error| Failure::new(Kind::Start, format_args!("failed to start a thread: {error}"));
 
     thread::scope(|scope| {
         let spawned = thread::Builder::new().spawn_scoped(scope, move || {
             TIMEOUT.set(timeout);
+            process::RUNS_EXIT_HANDLERS.set(runs_exit_handlers);
             body.run()
         });
         spawned.map_err(failed)?.join().unwrap_or_else(|panic| resume_unwind(panic))

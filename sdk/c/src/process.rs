@@ -4,20 +4,23 @@ use std::cell::Cell;
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 #[cfg(unix)]
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
+use tokio::sync::SetOnce;
 
 /// How long the process gets to terminate after its nodes have left, before other threads see the
 /// resulting errors. It is limited in case a later exit handler joins one of those threads.
 const EXIT_GRACE: Duration = Duration::from_secs(1);
 
+/// When the process started to run the destructors of objects that are older than the first call.
+pub(crate) static EXIT_STARTED: SetOnce<Instant> = SetOnce::const_new();
 static IS_EXITING: AtomicBool = AtomicBool::new(false);
 static NODES_LEFT: Once = Once::new();
 
 thread_local! {
-    static RUNS_EXIT_HANDLERS: Cell<bool> = const { Cell::new(false) };
+    pub(crate) static RUNS_EXIT_HANDLERS: Cell<bool> = const { Cell::new(false) };
     /// Whether this thread is in a call and not asleep, so that it may hold a node's lock.
     static IS_BUSY: Cell<bool> = const { Cell::new(false) };
 }
@@ -97,10 +100,18 @@ impl SignalMask {
     }
 }
 
+// SAFETY: This is the signature in the C standard, and any function may be registered.
+#[cfg(unix)]
+unsafe extern "C" {
+    safe fn atexit(handler: extern "C" fn()) -> std::ffi::c_int;
+}
+
 /// Makes the remaining nodes leave at exit, after the application's destructors have used them.
-/// Calling `atexit` here would be too late, because handlers run in reverse order of registration.
+/// `atexit` is not enough for that, because handlers run in reverse order of registration.
 #[cfg(unix)]
 pub(crate) fn install_hooks() {
+    static IS_REGISTERED: AtomicBool = AtomicBool::new(false);
+
     // This is the last priority before the reserved ones, so it follows all other destructors.
     #[cfg(not(target_vendor = "apple"))]
     #[used]
@@ -111,10 +122,6 @@ pub(crate) fn install_hooks() {
     #[used]
     #[unsafe(link_section = "__DATA,__mod_init_func,mod_init_funcs")]
     static HOOK: extern "C" fn() = {
-        // SAFETY: This is the signature in the C standard, and any function may be registered.
-        unsafe extern "C" {
-            safe fn atexit(handler: extern "C" fn()) -> std::ffi::c_int;
-        }
         extern "C" fn register() {
             atexit(leave_at_exit);
         }
@@ -125,6 +132,20 @@ pub(crate) fn install_hooks() {
     std::hint::black_box(&HOOK);
     #[cfg(target_os = "linux")]
     std::hint::black_box(&crate::last_thread::HOOK);
+
+    if !IS_REGISTERED.swap(true, Ordering::Relaxed) {
+        atexit(announce_exit);
+    }
+}
+
+#[cfg(unix)]
+extern "C" fn announce_exit() {
+    RUNS_EXIT_HANDLERS.set(true);
+
+    // In a signal handler or a forked child, the lock on the list of waiters may never be released.
+    if !IS_BUSY.get() && meetpoint_bindings::runtime().is_ok() {
+        let _ = EXIT_STARTED.set(Instant::now());
+    }
 }
 
 #[cfg(unix)]

@@ -12,7 +12,11 @@ use std::time::{Duration, Instant};
 use meetpoint_bindings::{Failure, Kind};
 use tokio::task::JoinError;
 
-use crate::process;
+use crate::process::{self, EXIT_STARTED, RUNS_EXIT_HANDLERS};
+
+/// How long a call on another thread can stay idle while the process exits. A destructor may be
+/// joining that thread, and nodes only leave after the last destructor.
+const IDLE_LIMIT_AT_EXIT: Duration = Duration::from_secs(5);
 
 thread_local! {
     pub(crate) static TIMEOUT: Cell<Option<Duration>> = const { Cell::new(None) };
@@ -29,6 +33,8 @@ pub(crate) fn block_on<T>(limit: Option<Duration>, work: impl Future<Output = T>
     let parker = Arc::new(Parker::default());
     let waker = Waker::from(Arc::clone(&parker));
     let mut work = pin!(work);
+    let mut exit = pin!(EXIT_STARTED.wait());
+    let mut exit_started = None;
 
     loop {
         if let Poll::Ready(value) = poll_once(&mut work, &waker) {
@@ -39,7 +45,19 @@ pub(crate) fn block_on<T>(limit: Option<Duration>, work: impl Future<Output = T>
             Some(limit) => limit.checked_sub(started.elapsed()).ok_or_else(|| timed_out(limit))?,
             None => Duration::MAX,
         };
-        process::with_busy(false, || parker.park(remaining));
+
+        if exit_started.is_none()
+            && !RUNS_EXIT_HANDLERS.get()
+            && let Poll::Ready(at) = poll_once(&mut exit, &waker)
+        {
+            exit_started = Some(at);
+        }
+        let remaining = exit_started.map_or(remaining, |_| remaining.min(IDLE_LIMIT_AT_EXIT));
+
+        let is_woken = process::with_busy(false, || parker.park(remaining));
+        if !is_woken && exit_started.is_some_and(|at| at.elapsed() >= IDLE_LIMIT_AT_EXIT) {
+            return Err(Failure::new(Kind::NodeEnded, "the process is exiting"));
+        }
     }
 }
 
@@ -68,10 +86,11 @@ struct Parker {
 }
 
 impl Parker {
-    fn park(&self, limit: Duration) {
+    /// Returns `false` if the limit expired first.
+    fn park(&self, limit: Duration) -> bool {
         let waited = self.changed.wait_timeout_while(lock(&self.is_woken), limit, |is_woken| !*is_woken);
         let (mut is_woken, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        *is_woken = false;
+        std::mem::take(&mut *is_woken)
     }
 }
 

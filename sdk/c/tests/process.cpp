@@ -184,6 +184,26 @@ static void exit_during_calls() {
     client->send("bye");
 }
 
+static void destructor_joins_blocked_threads() {
+    static struct Workers {
+        std::unique_ptr<Client> client;
+        std::thread threads[2];
+
+        ~Workers() {
+            for (auto &thread : threads) thread.join();
+        }
+    } workers;
+    workers.client.reset(new Client);
+
+    for (uint32_t index : {0u, 1u}) {
+        workers.threads[index] = std::thread([index] {
+            meetpoint_connection *connection;
+            meetpoint_set_timeout(index * 100);
+            while (meetpoint_node_accept(workers.client->node, &connection) != MEETPOINT_NODE_ENDED) continue;
+        });
+    }
+}
+
 static void plugin() { EXPECT(system("./plugin_host") == 0); }
 
 #define CASE(name) {#name, name}
@@ -207,6 +227,7 @@ static const struct {
     CASE(fork_after_start),
     CASE(exec_inherits_nothing),
     CASE(exit_during_calls),
+    CASE(destructor_joins_blocked_threads),
     CASE(plugin),
 };
 
