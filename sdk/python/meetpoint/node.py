@@ -18,6 +18,7 @@ from .events import Event, Peer, event
 from .lease import Lease
 from .listener import Listener, run_handler, run_protocol
 from .logs import Log, LogInfo, Settings, log_info
+from .operations import complete
 from .passes import FetchPass, backend
 from .rooms import Room, RoomMember
 from .start import NotStarted, Texts, pairs
@@ -275,7 +276,7 @@ class Node(Protocol):
 
     async def room(self, name: str, metadata: Mapping[str, str] | None = None) -> Room:
         """Enters a room, whose members see each other and this metadata. Raises Refused if the node may not enter."""
-        return Room(await self._endpoint.room(name, dict(metadata or {})))
+        return Room(await complete(self._endpoint.room(name, dict(metadata or {}))))
 
     async def lease(self, name: str, ttl: float) -> Lease:
         """Takes a lease, and waits until it is free. `ttl` seconds after this node is gone others can have it: 1 to 3,600."""

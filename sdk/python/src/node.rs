@@ -14,6 +14,7 @@ use crate::connection::Connection;
 use crate::futures::{Exception, exception, future, future_or_exception};
 use crate::lease::Lease;
 use crate::logs::{self, Log, Settings};
+use crate::operation::Operation;
 use crate::passes;
 use crate::room::Room;
 
@@ -153,14 +154,9 @@ impl Endpoint {
         })
     }
 
-    fn room<'py>(
-        &self,
-        py: Python<'py>,
-        name: String,
-        metadata: BTreeMap<String, String>,
-    ) -> PyResult<Bound<'py, PyAny>> {
+    fn room(&self, name: String, metadata: BTreeMap<String, String>) -> Operation {
         let node = Arc::clone(&self.0.node);
-        future(py, async move {
+        Operation::new(async move {
             let room = node.room_with(&name, metadata).await?;
             Ok(Room(Arc::new(bindings::Room::new(room))))
         })

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import unittest
 from collections.abc import AsyncIterable
 
@@ -82,6 +83,16 @@ class Sharing(TwoNodes):
 
         room.leave()
         await loops
+
+    async def test_a_room_can_be_entered_right_after_a_canceled_attempt(self) -> None:
+        for attempt in range(30):
+            entering = asyncio.create_task(self.acceptor.room("retried"))
+            await asyncio.sleep(attempt / 10_000)
+            entering.cancel()
+            with contextlib.suppress(asyncio.CancelledError):
+                (await entering).leave()
+
+            (await self.acceptor.room("retried")).leave()
 
     async def test_a_loop_continues_where_a_canceled_one_stopped(self) -> None:
         room = await self.acceptor.room("resumed")
