@@ -541,8 +541,9 @@ impl Node {
     ///
     /// The returned stream starts with events that describe the current state: [`Event::Joined`],
     /// then [`Event::Classified`] if the node has been classified, and then an
-    /// [`Event::PeerJoined`] for each peer that is online. After that, it yields new events as they
-    /// occur. Each call creates an independent subscription.
+    /// [`Event::PeerJoined`] for each peer that is online. During an outage, these are followed by
+    /// [`Event::Disconnected`](crate::Event::Disconnected). After that, the stream yields new
+    /// events as they occur. Each call creates an independent subscription.
     ///
     /// # Examples
     ///

@@ -52,6 +52,8 @@ struct State {
     /// allocated for the first subscriber.
     events: Option<OnceLock<broadcast::Sender<Event>>>,
     joined: Option<Event>,
+    /// The latest [`Event::Disconnected`], until the node has rejoined.
+    disconnected: Option<Event>,
     /// The [`Event::TaskFailed`] that shut the node down, if any.
     task_failed: Option<Event>,
     classification: Option<Classification>,
@@ -165,6 +167,7 @@ impl Shared {
         let state = State {
             events: Some(OnceLock::new()),
             joined: None,
+            disconnected: None,
             task_failed: None,
             classification: None,
             behavior: None,
@@ -207,11 +210,13 @@ impl Shared {
         match &event {
             Event::Joined { .. } => {
                 state.joined = Some(event.clone());
+                state.disconnected = None;
                 state.peers.clear();
                 state.peer_behaviors.clear();
                 // The classification is valid for one session only, and a new session has started.
                 state.classification = None;
             }
+            Event::Disconnected { .. } => state.disconnected = Some(event.clone()),
             Event::TaskFailed(_) => state.task_failed = Some(event.clone()),
             Event::Classified(found) => state.classification = Some(*found),
             Event::Behavior(found) => state.behavior = Some(*found),
@@ -244,6 +249,7 @@ impl Shared {
         self.set_server(None, false);
         let mut state = self.state.lock();
         state.events = None;
+        state.disconnected = None;
         state.peers.clear();
         state.paths.clear();
     }
@@ -309,7 +315,7 @@ impl Shared {
         let classified = state.classification.map(Event::Classified);
         let peers = state.peers.values().cloned().map(Event::PeerJoined);
         let present = state.joined.clone().into_iter().chain(classified).chain(peers);
-        let present = present.chain(state.task_failed.clone()).collect();
+        let present = present.chain(state.disconnected.clone()).chain(state.task_failed.clone()).collect();
         let receiver = match &state.events {
             Some(events) => events.get_or_init(|| broadcast::Sender::new(EVENT_QUEUE)).subscribe(),
             // The sender is dropped immediately, so the stream ends after the current state.

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use meetpoint::{CloseReason, Event, Events, Node, PathKind, Stream};
 use meetpoint_testing::{Error, Options, TestServer};
@@ -64,6 +65,8 @@ async fn a_disconnected_node_goes_offline_and_returns_with_its_streams() {
 
         server.disconnect("alice").unwrap();
         wait_for(&mut at_alice, |event| matches!(event, Event::Disconnected { .. })).await;
+        let present: Vec<_> = alice.events().ready_chunks(16).next().await.unwrap();
+        assert!(matches!(present[..], [Event::Joined { .. }, .., Event::Disconnected { .. }]), "{present:?}");
         wait_for(&mut at_bob, |event| *event == Event::PeerLeft(alice.id())).await;
         if !relay_only {
             transfer(&mut streams).await;
