@@ -18,6 +18,7 @@
 //! * [`meet`] defines the protocol that lets a node introduce two of its peers when no server is
 //!   reachable.
 //! * [`wire`] defines the messages of the control channel.
+//! * [`delivery`] retransmits messages between nodes after a reconnect, without duplicates.
 //! * [`directory`] defines the types of the block directory, and [`logs`] defines the types for
 //!   logs and stored messages.
 //! * [`explain`] describes how two nodes are connected, and why.
@@ -32,6 +33,7 @@ pub mod access;
 pub mod addr;
 pub mod certificate;
 pub mod code;
+pub mod delivery;
 pub mod directory;
 pub mod explain;
 pub mod id;

@@ -31,14 +31,13 @@
 //! * Everything is bounded: members, contacts, a frame's claims, the length of a member's details. The gossip queue has one entry
 //!   for each member, however often it restarts.
 //!
-//! Further machines build on the membership: `delivery` and `topics` for messages, `state` for shared settings, `routing` for
+//! Further machines build on the membership: `topics` for messages, `state` for shared settings, `routing` for
 //! calls, and `sessions` that outlive their member. `rank` assigns keys to members, and `link` rates a connection.
 //!
 //! Deliberately absent: admission (the server's registry and certificates decide), connections, names of hosts.
 
 mod api;
 mod config;
-mod delivery;
 mod detector;
 mod gossip;
 mod indirect;
@@ -61,9 +60,9 @@ mod wire;
 
 pub use api::{Counters, Event, Input, Output, Reason};
 pub use config::Config;
-pub use delivery::{AckRanges, DeliveryOutcome, Inbox, Outbox};
 pub use link::{Link, LinkHealth, LinkTraffic};
 pub use machine::Membership;
+pub use meetpoint_proto::delivery::{AckRanges, DeliveryOutcome, Inbox, Outbox};
 pub use overlay::RINGS;
 pub use quorum::{ParseQuorumError, Quorum, QuorumRecord, QuorumRefusal, QuorumStatus, listed};
 pub use record::{MAX_DETAILS, Member, Profile, Standing};

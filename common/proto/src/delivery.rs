@@ -66,6 +66,12 @@ impl<M> Outbox<M> {
         self.entries.is_empty()
     }
 
+    /// Returns the number of the oldest unacknowledged message.
+    #[must_use]
+    pub fn oldest(&self) -> Option<u64> {
+        self.entries.keys().next().copied()
+    }
+
     /// Handles a new connection to this process of the receiver, which has already taken the messages in `taken`. Returns the
     /// messages whose outcome is now decided.
     pub fn connected(&mut self, receiver: u64, taken: &AckRanges) -> Vec<(M, DeliveryOutcome)> {
@@ -186,6 +192,12 @@ impl Inbox {
         let is_new = number > self.received;
         self.received = self.received.max(number);
         is_new
+    }
+
+    /// Returns the number of the newest message that has arrived.
+    #[must_use]
+    pub fn received(&self) -> u64 {
+        self.received
     }
 
     /// The program has taken a message of this process of the sender.
