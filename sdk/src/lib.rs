@@ -282,6 +282,11 @@ pub mod events {
     pub use crate::api::event::{Classification, Event, Events, Peer};
 }
 
+/// Messages between the members of a [`Room`].
+pub mod messages {
+    pub use crate::api::room::{Channel, Message, MessageError, Missed, MissedReason, Payload};
+}
+
 /// The halves of a [`Stream`], and adapters for HTTP clients.
 pub mod streams {
     #[cfg(feature = "tower")]

@@ -85,6 +85,8 @@ use watch::UNHEARD_TIMEOUT;
 pub(crate) const DEFAULT_PROTOCOL: &str = "meetpoint/1";
 /// An alias of the default protocol that a node also accepts if its application does not.
 pub(crate) const PING_PROTOCOL: &str = "meetpoint-ping/1";
+/// The protocol for messages between the members of a room.
+pub(crate) const ROOM_PROTOCOL: &str = "meetpoint-room/1";
 
 /// TLS requires a name. It is not sent, and the peer is verified by its key.
 const SERVER_NAME: &str = "meetpoint.invalid";

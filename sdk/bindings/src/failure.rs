@@ -8,6 +8,7 @@ use std::error::Error;
 use std::fmt::Display;
 use std::io;
 
+use meetpoint::messages::{MessageError, MissedReason};
 use meetpoint::{
     CloseReason, Code, ConnectError, ConnectionError, HandshakeError, ProtocolError, Refusal, RoomError,
     StartError,
@@ -174,6 +175,26 @@ impl From<RoomError> for Failure {
             RoomError::NodeEnded => Self::new(Kind::NodeEnded, error),
             _ => Self::new(Kind::Argument, error),
         }
+    }
+}
+
+impl From<MessageError> for Failure {
+    fn from(error: MessageError) -> Self {
+        let (kind, code) = match &error {
+            MessageError::Removed(refusal) => return Self::refused(Kind::Refused, refusal, &error),
+            MessageError::Left => (Kind::NodeEnded, None),
+            MessageError::NotMember(_) => (Kind::Refused, Some(Code::PeerOffline)),
+            MessageError::TooManyMembers(_) => (Kind::Refused, Some(Code::RoomFull)),
+            MessageError::Undeliverable(missed) => match missed.reason {
+                MissedReason::Unsupported => (Kind::ProtocolNotAccepted, None),
+                MissedReason::SenderLeft => (Kind::NodeEnded, None),
+                MissedReason::AccessDenied => (Kind::Refused, Some(Code::AccessDenied)),
+                MissedReason::QueueFull => (Kind::Refused, Some(Code::TooSlow)),
+                _ => (Kind::Refused, Some(Code::PeerOffline)),
+            },
+            _ => (Kind::Argument, None),
+        };
+        Self { code, ..Self::classified(kind, &error) }
     }
 }
 

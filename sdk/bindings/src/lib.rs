@@ -6,7 +6,7 @@
 //! * [`builder`] configures a node from name-value pairs.
 //! * [`Sender`] and [`Receiver`] are stream halves that can be shared between threads or tasks.
 //!   Canceling an operation on them does not lose data.
-//! * [`Room`] is a room handle that can be shared between threads or tasks.
+//! * [`Room`] and [`Channel`] are handles that can be shared between threads or tasks.
 //! * [`events`] converts events and peers to JSON.
 //! * [`leave_all`] shuts down all nodes when the process exits.
 //! * [`runtime`] returns the Tokio runtime that runs the nodes.
@@ -15,6 +15,7 @@
 
 mod backlog;
 mod byte_stream;
+mod channel;
 mod close_reason;
 mod endpoint;
 pub mod events;
@@ -31,6 +32,7 @@ mod settings;
 mod streams;
 
 pub use byte_stream::ByteStream;
+pub use channel::Channel;
 pub use close_reason::CLOSE_REASONS;
 pub use endpoint::Endpoint;
 pub use exit::leave_all;

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use meetpoint::{RoomError, RoomEvent, RoomMember};
 use tokio_util::sync::CancellationToken;
 
+use crate::channel::Channel;
 use crate::failure::{Failure, Kind};
 
 type Subscription = Arc<tokio::sync::Mutex<meetpoint::RoomEvents>>;
@@ -43,6 +44,18 @@ impl Room {
     #[must_use]
     pub fn members(&self) -> Vec<RoomMember> {
         self.entered().as_ref().map(|entered| entered.room.members()).unwrap_or_default()
+    }
+
+    /// Opens a channel for messages.
+    ///
+    /// # Errors
+    /// As [`meetpoint::Room::channel`], or [`Kind::NodeEnded`] if the node has left the room.
+    pub fn channel(self: &Arc<Self>, name: &str, is_reliable: bool) -> Result<Channel, Failure> {
+        let entered = self.entered();
+        let room = &entered.as_ref().ok_or_else(has_left)?.room;
+
+        let inner = if is_reliable { room.channel(name) } else { room.unreliable_channel(name) }?;
+        Ok(Channel { inner, _room: Arc::clone(self) })
     }
 
     /// Starts a loop over the events. Drop the result when the loop exits.

@@ -100,7 +100,7 @@ impl Dialer {
                     _ => self.try_connect(protocol, &peer, wait, &span).await,
                 }
             };
-            let outcome = self.connections.ending.run_until_cancelled(connecting).await;
+            let outcome = self.connections.ending_of(protocol).run_until_cancelled(connecting).await;
             let outcome = outcome.unwrap_or(Err(ConnectError::NodeEnded));
             match &outcome {
                 Ok(connection) => describe(&span, protocol, connection),

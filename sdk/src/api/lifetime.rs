@@ -9,8 +9,8 @@
 //! - A `Connection`, `SendStream`, `RecvStream` or `WebRtcConn` keeps its connection open. After
 //!   the node shuts down, data that was already received can still be read. Once that data has been
 //!   consumed, all operations fail.
-//! - A `Lease`, `Room`, `Events`, `Directory` or `Logs` keeps nothing alive. After the node shuts
-//!   down, these handles return end-of-stream or an error.
+//! - A `Lease`, `Room`, `Channel`, `Events`, `Directory` or `Logs` keeps nothing alive. After the
+//!   node shuts down, these handles return end-of-stream or an error.
 //!
 //! Each established connection has a [supervisor](super::supervisor) task, which keeps the path to
 //! the peer in use.
@@ -45,7 +45,7 @@ use crate::quic::datagrams::Datagrams;
 use crate::quic::datagrams::outgoing::Outgoing;
 use crate::quic::phrases::{DENIED, NODE_DROPPED, NODE_LEAVES, PATH_LOST};
 use crate::quic::streams::Streams;
-use crate::quic::{self, Delivery, Flow};
+use crate::quic::{self, Delivery, Flow, ROOM_PROTOCOL};
 
 /// Maximum number of [`Undelivered`] reports that a node keeps.
 const MAX_REPORTS: usize = 1024;
@@ -89,6 +89,12 @@ impl Connections {
         self.end_reason.get_or_init(|| reason.to_owned());
         self.ending.cancel();
         self.supervisors.close();
+    }
+
+    /// Returns the token that shuts down a protocol. Rooms keep connecting and sending until their
+    /// queues are empty, and then close their connections themselves.
+    pub(super) fn ending_of(&self, protocol: &str) -> &CancellationToken {
+        if protocol == ROOM_PROTOCOL { &self.aborting } else { &self.ending }
     }
 
     /// Makes all connections close without lingering.
@@ -233,6 +239,11 @@ impl State {
     /// Returns `true` if the connection carries a `Stream`.
     pub(super) fn is_dialed(&self) -> bool {
         self.protocol.starts_with(STREAM_PREFIX)
+    }
+
+    /// Returns `true` if the connection carries the messages of a room.
+    pub(crate) fn is_for_room(&self) -> bool {
+        self.protocol == ROOM_PROTOCOL
     }
 
     /// Returns `true` if the peer closed a `Stream` cleanly after reading all data that was

@@ -9,7 +9,7 @@
 use meetpoint_proto::access::{Action, Permit};
 use tokio::sync::watch;
 
-use crate::quic::{DEFAULT_PROTOCOL, PING_PROTOCOL};
+use crate::quic::{DEFAULT_PROTOCOL, PING_PROTOCOL, ROOM_PROTOCOL};
 
 /// The protocol name of a byte stream is this prefix followed by the service name.
 pub(crate) const STREAM_PREFIX: &str = "meetpoint-stream/1/";
@@ -32,6 +32,7 @@ pub(super) fn allows(permit: &Permit, direction: Direction, protocol: &str) -> b
         allowed.contains(Action::Protocol(protocol.strip_prefix(STREAM_PREFIX).unwrap_or(protocol)));
     match protocol {
         DEFAULT_PROTOCOL | PING_PROTOCOL => allowed.contains(Action::Connect),
+        ROOM_PROTOCOL => is_named || allowed.contains(Action::Connect),
         "offers/1" | "offers/2" | "udp-offers/1" => is_named || allowed.contains_kind(Action::Offer("")),
         "cluster/1" | "messages/1" | "messages-low/1" => {
             is_named || allowed.contains_kind(Action::Cluster(""))

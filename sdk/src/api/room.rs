@@ -2,6 +2,7 @@
 
 mod events;
 mod mates;
+mod messages;
 mod roster;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,9 @@ use super::peer_ref::PeerRef;
 use super::shared::Shared;
 pub use events::RoomEvents;
 pub(super) use mates::RoomMates;
+use messages::Messenger;
+pub(super) use messages::Messengers;
+pub use messages::{Channel, Message, MessageError, Missed, MissedReason, Payload};
 use roster::Roster;
 
 /// Another node that is in a [`Room`].
@@ -49,6 +53,12 @@ pub struct RoomMember {
 
 impl From<&RoomMember> for PeerRef {
     fn from(member: &RoomMember) -> Self {
+        member.id.into()
+    }
+}
+
+impl From<&Arc<RoomMember>> for PeerRef {
+    fn from(member: &Arc<RoomMember>) -> Self {
         member.id.into()
     }
 }
@@ -103,7 +113,7 @@ impl RoomError {
 /// # Leaving
 ///
 /// Dropping the handle leaves the room and closes any connections that depend on a `same-room`
-/// access rule.
+/// access rule. The node first delivers the messages that are queued on its [channels](Channel).
 ///
 /// In a cluster with access rules, the node delays leaving to avoid losing data. If its connections
 /// to other members are already closing, it waits for them to finish delivering their data. If you
@@ -140,6 +150,7 @@ impl RoomError {
 pub struct Room {
     events: RoomEvents,
     shared: Arc<Shared>,
+    messenger: Arc<Messenger>,
 }
 
 impl Room {
@@ -155,13 +166,38 @@ impl Room {
         let roster = Arc::default();
         dialer.shared.room_mates.add(&roster);
         let (events, changed) = RoomEvents::new(Arc::clone(&roster));
-        let mut room = Self { events, shared: Arc::clone(&dialer.shared) };
+        let messenger = Messenger::start(dialer, name);
+        let mut room = Self { events, shared: Arc::clone(&dialer.shared), messenger: Arc::clone(&messenger) };
 
-        let writer = RoomWriter { name: name.to_owned(), roster, changed, dropped_at: None };
+        let writer = RoomWriter { name: name.to_owned(), roster, messenger, changed, dropped_at: None };
         let command = Command::EnterRoom { writer, metadata: profile.metadata };
         dialer.commands.send(command).await.map_err(|_| RoomError::NodeEnded)?;
         room.events.wait(|roster, _| roster.is_entered.then_some(())).await?;
         Ok(room)
+    }
+
+    /// Opens a reliable [`Channel`] for messages of up to 1 MiB.
+    ///
+    /// The node receives messages on this channel from now on, until it leaves the room. Senders
+    /// wait up to ten seconds for a member to open a channel, so call this soon after entering.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name is empty or longer than 64 bytes, or if 32 other channels are open.
+    pub fn channel(&self, name: &str) -> Result<Channel, MessageError> {
+        Channel::open(&self.messenger, name, true)
+    }
+
+    /// Opens a [`Channel`] that sends messages of up to 1,024 bytes as datagrams.
+    ///
+    /// These messages can be lost or reordered without a report, but never wait for a
+    /// retransmission. Use them for frequent updates, such as positions.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same way as [`Room::channel`].
+    pub fn unreliable_channel(&self, name: &str) -> Result<Channel, MessageError> {
+        Channel::open(&self.messenger, name, false)
     }
 
     /// Returns the other nodes that are currently in the room.
@@ -273,6 +309,7 @@ impl Room {
 
 impl Drop for Room {
     fn drop(&mut self) {
+        self.messenger.leaving.cancel();
         self.events.changes.close();
         self.shared.room_dropped.notify_one();
     }
@@ -283,6 +320,7 @@ impl Drop for Room {
 pub(crate) struct RoomWriter {
     pub(crate) name: String,
     roster: Arc<Mutex<Roster>>,
+    messenger: Arc<Messenger>,
     changed: mpsc::Sender<()>,
     pub(crate) dropped_at: Option<Instant>,
 }
@@ -292,12 +330,25 @@ impl RoomWriter {
         self.changed.is_closed()
     }
 
+    /// Returns whether messages or their acknowledgements may still be on their way.
+    pub(crate) fn is_delivering(&self) -> bool {
+        !self.messenger.tasks.is_empty()
+    }
+
     pub(crate) fn has_member(&self, id: &NodeId) -> bool {
         self.roster.lock().members.contains_key(id)
     }
 
     pub(crate) fn write(&self, news: RoomNews) {
-        self.roster.lock().apply(news);
+        if let RoomNews::Refused(refusal) = &news {
+            self.messenger.refusal.get_or_init(|| refusal.clone());
+        }
+
+        // The lock keeps the application from seeing a member to which it cannot send yet.
+        let mut roster = self.roster.lock();
+        if let Some(event) = roster.apply(news) {
+            self.messenger.apply(event);
+        }
     }
 
     pub(crate) fn fail(self, error: RoomError) {
@@ -307,6 +358,7 @@ impl RoomWriter {
 
 impl Drop for RoomWriter {
     fn drop(&mut self) {
+        self.messenger.stop();
         self.roster.lock().close();
     }
 }

@@ -18,7 +18,7 @@ use super::connect_history::ConnectHistory;
 use super::event::{Classification, Event, Events, Peer};
 use super::path_info::PathInfo;
 use super::peer_ref::PeerKey;
-use super::room::RoomMates;
+use super::room::{Messengers, RoomMates};
 use crate::quic::HandshakeQueue;
 use crate::server::stream::OpenOptions;
 use crate::socket::keyed_notify::KeyedNotify;
@@ -41,6 +41,7 @@ pub(crate) struct Shared {
     /// Notifies the driver that the application has dropped a `Room`.
     pub(crate) room_dropped: Notify,
     pub(super) room_mates: RoomMates,
+    pub(super) messengers: Messengers,
     /// Notified when a peer goes offline.
     pub(super) departures: KeyedNotify<PeerKey>,
     pub(crate) is_suspended: AtomicBool,
@@ -196,6 +197,7 @@ impl Shared {
                 traced_introductions: Introductions::default(),
                 room_dropped: Notify::new(),
                 room_mates: RoomMates::default(),
+                messengers: Messengers::new(),
                 departures: KeyedNotify::default(),
                 is_suspended: AtomicBool::new(false),
             }),

@@ -78,7 +78,7 @@ impl Supervisor {
 
         let reason = tokio::select! {
             biased;
-            () = node.ending.cancelled() => node.end_reason().unwrap_or_default(),
+            () = node.ending_of(&self.state.protocol).cancelled() => node.end_reason().unwrap_or_default(),
             () = closing.cancelled() => "",
             end = dropped => return end,
         };
@@ -128,6 +128,8 @@ impl Supervisor {
 
         let is_idle = !state.is_lingering() && state.delivery.unacknowledged() == 0;
         let cut_off = match end {
+            // Rooms retransmit their messages, and have their own reports.
+            _ if state.is_for_room() => None,
             _ if is_turned_away(&error) => Some(Vec::new()),
             End::Flushed(_) => None,
             _ if state.is_dialed() && (is_idle || state.has_peer_read_all(&error)) => None,

@@ -90,8 +90,12 @@ impl Driver {
     /// Leaving may end the permits for the members, so their connections first deliver their last data.
     fn may_leave(&self, now: Instant, room: &RoomWriter) -> bool {
         let Some(dropped_at) = room.dropped_at else { return false };
+        if room.is_delivering() {
+            return false;
+        }
+
         let mut open = self.parts.connections.open();
-        open.retain(|state| room.has_member(&state.peer));
+        open.retain(|state| room.has_member(&state.peer) && !state.is_for_room());
         let is_held = open.iter().any(|state| !state.is_lingering());
         !self.parts.agent.has_rules() || open.is_empty() || (is_held && dropped_at + HELD_TIMEOUT <= now)
     }

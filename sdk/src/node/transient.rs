@@ -6,7 +6,7 @@ use super::addons;
 use super::start_error::StartError;
 use crate::api::connect_error::ConnectError;
 use crate::api::lease::LeaseError;
-use crate::api::room::RoomError;
+use crate::api::room::{MessageError, RoomError};
 use crate::quic::ConnectError as HandshakeError;
 use crate::quic::close_reason::{CloseReason, causes};
 
@@ -39,6 +39,7 @@ pub fn is_transient(error: &(dyn Error + 'static)) -> bool {
         cause.downcast_ref().is_some_and(ConnectError::is_transient)
             || cause.downcast_ref().is_some_and(HandshakeError::is_transient)
             || cause.downcast_ref().is_some_and(LeaseError::is_transient)
+            || cause.downcast_ref().is_some_and(MessageError::is_transient)
             || addons::is_transient(cause)
             || cause.downcast_ref().is_some_and(RoomError::is_transient)
             || cause.downcast_ref().is_some_and(StartError::is_transient)

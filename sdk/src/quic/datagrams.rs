@@ -33,7 +33,7 @@ pub(crate) mod outgoing;
 pub(crate) mod packets;
 
 /// Sends a datagram that the peer only acknowledges. False if the peer takes none, or the connection has ended.
-pub(super) fn nudge(connection: &quinn::Connection) -> bool {
+pub(crate) fn nudge(connection: &quinn::Connection) -> bool {
     connection.send_datagram(Bytes::from_static(&mark::NUDGE)).is_ok()
 }
 

@@ -17,7 +17,9 @@ use tokio::sync::mpsc;
 
 use super::error::{CLOSE_BUSY, CLOSE_NOT_ACCEPTED};
 use super::phrases::{BUSY, NOT_ACCEPTED};
-use super::{DEFAULT_PROTOCOL, PING_PROTOCOL, PathProfile, ServerSettings, SessionInfo, close};
+use super::{
+    DEFAULT_PROTOCOL, PING_PROTOCOL, PathProfile, ROOM_PROTOCOL, ServerSettings, SessionInfo, close,
+};
 use crate::socket::mux::Mux;
 
 /// Protocols that one node accepts at a time, those of its own included. A name has to be found in each handshake.
@@ -105,7 +107,9 @@ impl Protocols {
         if queues.contains_key(name) {
             return Err(ProtocolError::InUse);
         }
-        if queues.len() >= MAX_PROTOCOLS {
+        // Entering a room must not reduce the number of protocols that an application can use.
+        let is_counted = |name: &[u8]| name != ROOM_PROTOCOL.as_bytes();
+        if is_counted(name) && queues.keys().filter(|name| is_counted(name)).count() >= MAX_PROTOCOLS {
             return Err(ProtocolError::TooMany);
         }
         let (sender, connections) = mpsc::channel(backlog + self.mux.paths().capacity());

@@ -48,8 +48,8 @@ impl Roster {
         queue
     }
 
-    /// Updates the room and wakes its readers.
-    pub(super) fn apply(&mut self, news: RoomNews) {
+    /// Updates the room, wakes its readers, and returns the event that they will see.
+    pub(super) fn apply(&mut self, news: RoomNews) -> Option<RoomEvent> {
         let event = self.update(news);
 
         self.readers.retain(|reader| !reader.changed.is_closed());
@@ -60,6 +60,7 @@ impl Roster {
             // If the channel is full, a wakeup is already pending.
             let _ = reader.changed.try_send(());
         }
+        event
     }
 
     /// Notifies the readers that no more events will follow.

@@ -4,6 +4,7 @@
 #[allow(unreachable_pub, reason = "the guide presents this module as a library")]
 mod guide;
 mod hub;
+mod messages;
 mod server;
 
 #[test]

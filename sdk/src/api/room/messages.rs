@@ -1,0 +1,213 @@
+//! Messages between the members of a room.
+//!
+//! A node connects to a member when it first sends to it. That connection carries messages in one
+//! direction only, so it follows the direction of the access rules, and simultaneous connects need
+//! no tie-breaker. Each channel has its own stream and [`queue`] per member, so neither a frozen
+//! member nor an unread channel delays the others.
+//!
+//! A [`recipient`] holds the queues for one member, and its [`sending`] task empties them. On the
+//! other side, [`receiving`] acknowledges a message once it is in the channel's [`mailbox`].
+//!
+//! Locks are taken in this order: the roster, `recipients`, `members`, a recipient, a mailbox.
+
+mod channel;
+mod error;
+mod mailbox;
+mod message;
+mod queue;
+mod receiving;
+mod recipient;
+mod sending;
+mod wire;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+
+use meetpoint_proto::NodeId;
+use meetpoint_proto::name::is_same_name;
+use meetpoint_proto::wire::Refusal;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::{RoomEvent, RoomMember};
+use crate::api::dialer::Dialer;
+use crate::api::peer_ref::PeerRef;
+pub use channel::Channel;
+pub use error::{MessageError, Missed, MissedReason};
+use mailbox::Mailbox;
+pub use message::{Message, Payload};
+pub(crate) use receiving::Messengers;
+use recipient::Recipient;
+
+/// A broadcast is uploaded once for each member, which does not scale to larger rooms.
+const MAX_BROADCAST_MEMBERS: usize = 64;
+const MAX_CHANNELS: usize = 32;
+/// The number of disconnected members for which messages are kept.
+const MAX_ABSENT_RECIPIENTS: usize = 64;
+
+/// Sends and receives the messages of one stay in a room.
+pub(super) struct Messenger {
+    room: String,
+    /// Lets other members distinguish a reconnect from entering the room anew.
+    stay_id: u64,
+    dialer: Dialer,
+    members: Mutex<BTreeMap<NodeId, Arc<RoomMember>>>,
+    mailboxes: Mutex<BTreeMap<Arc<str>, Arc<Mailbox>>>,
+    /// Notified when `members` or `mailboxes` changes.
+    changed: Notify,
+    recipients: Mutex<BTreeMap<NodeId, Arc<Recipient>>>,
+    senders: receiving::Senders,
+    next_id: AtomicU64,
+    /// Canceled when the node starts to leave the room. Queued messages are still delivered.
+    pub(super) leaving: CancellationToken,
+    /// Canceled when the node is no longer in the room.
+    left: CancellationToken,
+    /// Why the server removed this node from the room.
+    pub(super) refusal: OnceLock<Refusal>,
+    /// The tasks that must finish before the node leaves the room.
+    pub(super) tasks: TaskTracker,
+}
+
+impl Messenger {
+    pub(super) fn start(dialer: &Dialer, room: &str) -> Arc<Self> {
+        let stay_id = getrandom::u64().unwrap_or_else(|_| crate::clock::unix_ms() << 20);
+        let messenger = Arc::new(Self {
+            room: room.to_owned(),
+            stay_id,
+            dialer: dialer.clone(),
+            members: Mutex::default(),
+            mailboxes: Mutex::default(),
+            changed: Notify::new(),
+            recipients: Mutex::default(),
+            senders: receiving::Senders::default(),
+            next_id: AtomicU64::new(stay_id),
+            leaving: dialer.connections.ending.child_token(),
+            left: dialer.connections.aborting.child_token(),
+            refusal: OnceLock::new(),
+            tasks: TaskTracker::new(),
+        });
+
+        messenger.tasks.close();
+        dialer.shared.messengers.add(&messenger);
+        messenger
+    }
+
+    /// Stops immediately, and reports the queued messages as missed.
+    pub(super) fn stop(&self) {
+        self.leaving.cancel();
+        self.left.cancel();
+    }
+
+    /// Follows a change in the room's membership.
+    pub(super) fn apply(&self, event: RoomEvent) {
+        let mut recipients = self.recipients.lock();
+
+        match event {
+            RoomEvent::Joined(member) => {
+                let member = Arc::new(member);
+                if let Some(recipient) = recipients.get(&member.id) {
+                    recipient.set_present(Arc::clone(&member));
+                }
+                self.members.lock().insert(member.id, member);
+            }
+            RoomEvent::Left(RoomMember { id, .. }) => {
+                self.members.lock().remove(&id);
+                if let Some(recipient) = recipients.get(&id) {
+                    let absent = recipients.values().filter(|other| other.state.lock().is_absent()).count();
+                    if absent >= MAX_ABSENT_RECIPIENTS || !recipient.set_absent() {
+                        recipient.removed.cancel();
+                        recipients.remove(&id);
+                    }
+                }
+            }
+        }
+        self.changed.notify_waiters();
+    }
+
+    fn open(&self, name: &str) -> Result<Arc<Mailbox>, MessageError> {
+        if name.is_empty() || name.len() > wire::MAX_NAME_BYTES {
+            return Err(MessageError::Name(name.to_owned()));
+        }
+
+        let mut mailboxes = self.mailboxes.lock();
+        if mailboxes.len() >= MAX_CHANNELS && !mailboxes.contains_key(name) {
+            return Err(MessageError::TooManyChannels);
+        }
+        let mailbox = mailboxes
+            .entry(name.into())
+            .or_insert_with_key(|name| Arc::new(Mailbox::new(Arc::clone(name), self.leaving.clone())));
+
+        self.changed.notify_waiters();
+        Ok(Arc::clone(mailbox))
+    }
+
+    /// Returns the recipients of a message to one member, or of a broadcast.
+    fn address(self: &Arc<Self>, to: Option<&PeerRef>) -> Result<Vec<Arc<Recipient>>, MessageError> {
+        let mut recipients = self.recipients.lock();
+        if self.leaving.is_cancelled() {
+            return Err(self.error());
+        }
+        let members = self.members.lock();
+
+        let Some(PeerRef(to)) = to else {
+            if members.len() >= MAX_BROADCAST_MEMBERS {
+                return Err(MessageError::TooManyMembers(members.len() + 1));
+            }
+            for member in members.values() {
+                recipients.entry(member.id).or_insert_with(|| sending::start(self, member));
+            }
+            return Ok(recipients.values().cloned().collect());
+        };
+
+        let id = to.parse().ok().or_else(|| {
+            let known = recipients.values().map(|recipient| Arc::clone(&recipient.state.lock().member));
+            Some(members.values().cloned().chain(known).find(|member| is_same_name(&member.name, to))?.id)
+        });
+        if let Some(member) = id.and_then(|id| members.get(&id)) {
+            recipients.entry(member.id).or_insert_with(|| sending::start(self, member));
+        }
+
+        let recipient = id.and_then(|id| recipients.get(&id)).cloned();
+        Ok(vec![recipient.ok_or_else(|| MessageError::NotMember(to.clone()))?])
+    }
+
+    fn member(&self, id: NodeId) -> Option<Arc<RoomMember>> {
+        self.members.lock().get(&id).cloned()
+    }
+
+    fn mailbox(&self, name: &str) -> Option<Arc<Mailbox>> {
+        self.mailboxes.lock().get(name).cloned()
+    }
+
+    /// Returns an ID for a queue or an inbox that also differs from those of earlier processes.
+    fn new_id(&self) -> u64 {
+        self.next_id.fetch_add(1, Relaxed)
+    }
+
+    /// Returns the error for calls that are made after leaving.
+    fn error(&self) -> MessageError {
+        self.refusal.get().cloned().map_or(MessageError::Left, MessageError::Removed)
+    }
+}
+
+/// Omits the queues, so that logging a room does not reveal messages.
+impl fmt::Debug for Messenger {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Messenger").field("room", &self.room).finish_non_exhaustive()
+    }
+}
+
+/// Waits until `check` returns a value, and calls it again whenever `changed` notifies its waiters.
+async fn until<T>(changed: &Notify, mut check: impl FnMut() -> Option<T>) -> T {
+    loop {
+        let notified = changed.notified();
+        if let Some(value) = check() {
+            return value;
+        }
+        notified.await;
+    }
+}

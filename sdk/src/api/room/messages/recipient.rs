@@ -1,0 +1,230 @@
+//! Everything that is waiting to be sent to one member.
+//!
+//! The server reports a member as having left as soon as it disconnects. Such a member is
+//! *absent*: it may have been removed, so nothing is sent to it, but its messages are kept in case
+//! it returns.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+use web_time::Instant;
+
+use super::mailbox::Mailbox;
+use super::queue::{DELIVERY_TIMEOUT, Pace, Queue, STALL_TIMEOUT};
+use super::{Messenger, Missed, MissedReason, Payload, until, wire};
+use crate::api::connection::Connection;
+use crate::api::room::RoomMember;
+
+#[derive(Debug)]
+pub(super) struct Recipient {
+    pub(super) state: Mutex<State>,
+    /// Notified when `state` changes.
+    pub(super) changed: Notify,
+    /// Holds a permit if something has been sent since the connection was last checked.
+    pub(super) used: Notify,
+    /// Canceled if the member has left and nothing is kept for it.
+    pub(super) removed: CancellationToken,
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) member: Arc<RoomMember>,
+    /// The queue of each reliable channel, with the mailbox for its reports. None is ever removed.
+    pub(super) queues: Vec<(Arc<Mailbox>, Queue)>,
+    /// The newest unreliable message of each channel, while there is no connection.
+    datagrams: BTreeMap<Arc<str>, Bytes>,
+    pub(super) connection: Option<Connection>,
+    /// The ID of the member's stay in the room, once it has responded.
+    pub(super) stay_id: Option<u64>,
+    absent_since: Option<Instant>,
+    /// How often the member has returned after being absent.
+    pub(super) returns: u64,
+    /// Why new messages are rejected.
+    failure: Option<MissedReason>,
+}
+
+impl Recipient {
+    pub(super) fn new(member: Arc<RoomMember>) -> Self {
+        let state = State {
+            member,
+            queues: Vec::new(),
+            datagrams: BTreeMap::new(),
+            connection: None,
+            stay_id: None,
+            absent_since: None,
+            returns: 0,
+            failure: None,
+        };
+        Self {
+            state: Mutex::new(state),
+            changed: Notify::new(),
+            used: Notify::new(),
+            removed: CancellationToken::new(),
+        }
+    }
+
+    pub(super) fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let result = change(&mut self.state.lock());
+        self.changed.notify_waiters();
+        result
+    }
+
+    pub(super) async fn wait_for(&self, is_met: impl Fn(&State) -> bool) {
+        until(&self.changed, move || is_met(&self.state.lock()).then_some(())).await;
+    }
+
+    pub(super) fn push(
+        &self,
+        messenger: &Messenger,
+        mailbox: &Arc<Mailbox>,
+        data: &Payload,
+    ) -> Result<(), Missed> {
+        let now = Instant::now();
+        self.used.notify_one();
+
+        self.update(|state| {
+            state.check()?;
+            let index = state.position(mailbox).unwrap_or_else(|| {
+                state.queues.push((Arc::clone(mailbox), Queue::new(messenger.new_id(), now)));
+                state.queues.len() - 1
+            });
+            state.queue(index).push(now, data.clone()).map_err(|reason| state.missed(1, reason))
+        })
+    }
+
+    pub(super) fn push_unreliable(&self, channel: &Arc<str>, data: &Payload) -> Result<(), Missed> {
+        let mut state = self.state.lock();
+        state.check()?;
+        if state.is_absent() {
+            return Ok(());
+        }
+
+        let datagram = wire::encode_datagram(channel, data);
+        if let Some(connection) = &state.connection {
+            // If the connection has closed, the sending task is about to replace it.
+            let _ = connection.send_datagram(datagram);
+            self.used.notify_one();
+        } else {
+            state.datagrams.insert(Arc::clone(channel), datagram);
+            self.changed.notify_waiters();
+        }
+        Ok(())
+    }
+
+    pub(super) fn set_present(&self, member: Arc<RoomMember>) {
+        self.update(|state| {
+            state.member = member;
+            if state.absent_since.take().is_some() {
+                state.returns += 1;
+                state.failure = None;
+                for (_, queue) in &mut state.queues {
+                    queue.on_return(Instant::now());
+                }
+            }
+        });
+    }
+
+    /// Returns `false` if delivery could not resume after the member's return.
+    pub(super) fn set_absent(&self) -> bool {
+        self.update(|state| {
+            state.absent_since = Some(Instant::now());
+            state.datagrams.clear();
+            state.stay_id.is_some() && state.failure.is_none()
+        })
+    }
+}
+
+impl State {
+    pub(super) fn is_absent(&self) -> bool {
+        self.absent_since.is_some()
+    }
+
+    pub(super) fn has_queued(&self) -> bool {
+        self.queues.iter().any(|(_, queue)| !queue.is_empty())
+    }
+
+    pub(super) fn needs_connection(&self) -> bool {
+        !self.is_absent() && (self.has_queued() || !self.datagrams.is_empty())
+    }
+
+    /// Returns the index of a channel's queue.
+    pub(super) fn position(&self, mailbox: &Arc<Mailbox>) -> Option<usize> {
+        self.queues.iter().position(|(known, _)| Arc::ptr_eq(known, mailbox))
+    }
+
+    pub(super) fn queue(&mut self, index: usize) -> &mut Queue {
+        &mut self.queues[index].1
+    }
+
+    pub(super) fn pace(&self, now: Instant, mailbox: &Arc<Mailbox>) -> Option<Pace> {
+        let (_, queue) = &self.queues[self.position(mailbox)?];
+        if self.failure.is_some() { None } else { queue.pace(now) }
+    }
+
+    pub(super) fn set_connection(&mut self, connection: &Connection) {
+        while let Some((_, datagram)) = self.datagrams.pop_first() {
+            let _ = connection.send_datagram(datagram);
+        }
+        self.connection = Some(connection.clone());
+    }
+
+    pub(super) fn set_stay(&mut self, stay_id: u64) {
+        if self.stay_id.replace(stay_id) == Some(stay_id) {
+            return;
+        }
+        for index in 0..self.queues.len() {
+            let count = self.queue(index).on_new_stay();
+            self.report(index, count, MissedReason::MemberLeft);
+        }
+    }
+
+    pub(super) fn disconnect(&mut self) {
+        if let Some(connection) = self.connection.take() {
+            connection.close(0, "");
+        }
+    }
+
+    /// Abandons the messages that have expired. Returns `true` if the member is no longer awaited.
+    pub(super) fn expire(&mut self, now: Instant, is_leaving: bool) -> bool {
+        if let Some(since) = self.absent_since {
+            return now >= since + if is_leaving { STALL_TIMEOUT } else { DELIVERY_TIMEOUT };
+        }
+
+        for index in 0..self.queues.len() {
+            if let Some(reason) = self.queue(index).expiry(now, is_leaving) {
+                let count = self.queue(index).abandon();
+                self.report(index, count, reason);
+            }
+        }
+        false
+    }
+
+    /// Reports all queued messages as missed, and rejects further ones.
+    pub(super) fn fail(&mut self, reason: MissedReason) {
+        self.failure = Some(reason);
+        self.disconnect();
+
+        for index in 0..self.queues.len() {
+            let count = self.queue(index).abandon();
+            self.report(index, count, reason);
+        }
+    }
+
+    pub(super) fn report(&self, index: usize, count: usize, reason: MissedReason) {
+        if count > 0 {
+            self.queues[index].0.report(self.missed(count, reason));
+        }
+    }
+
+    fn check(&self) -> Result<(), Missed> {
+        self.failure.map_or(Ok(()), |reason| Err(self.missed(1, reason)))
+    }
+
+    fn missed(&self, count: usize, reason: MissedReason) -> Missed {
+        Missed { member: Arc::clone(&self.member), count: count as u64, reason }
+    }
+}

@@ -1,0 +1,166 @@
+//! Tests the delivery, the reports and the limits of room messages.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use meetpoint::messages::{Channel, MessageError, MissedReason};
+use meetpoint::{Node, Room};
+use meetpoint_testing::{Options, TestServer};
+
+const MIB: usize = 1 << 20;
+
+struct Member {
+    chat: Channel,
+    room: Room,
+    node: Node,
+}
+
+impl Member {
+    async fn enter(node: Node) -> Self {
+        let room = node.room("lobby").await.unwrap();
+        Self { chat: room.channel("chat").unwrap(), room, node }
+    }
+
+    async fn sees(&mut self, count: usize) {
+        while self.room.members().len() != count {
+            soon(self.room.next()).await.unwrap();
+        }
+    }
+
+    async fn read(&self) -> String {
+        soon(self.chat.recv()).await.unwrap().data.as_text().unwrap().to_owned()
+    }
+}
+
+/// The timeout is only reached if a test fails.
+async fn soon<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Duration::from_secs(90), future).await.unwrap()
+}
+
+async fn meet<const N: usize>(server: &TestServer, names: [&str; N]) -> [Member; N] {
+    let mut members = Vec::new();
+    for name in names {
+        members.push(Member::enter(server.node(name).await.unwrap()).await);
+    }
+    for member in &mut members {
+        member.sees(N - 1).await;
+    }
+    members.try_into().ok().unwrap()
+}
+
+#[tokio::test]
+async fn messages_reach_only_their_recipients_in_their_room() {
+    let server = TestServer::start().unwrap();
+    let [alice, bob, carol] = meet(&server, ["alice", "bob", "carol"]).await;
+    let at_bob = bob.node.room("other").await.unwrap();
+    let at_alice = alice.node.room("other").await.unwrap();
+
+    at_alice.channel("chat").unwrap().broadcast("elsewhere").await.unwrap();
+    alice.chat.send("bob", vec![0xFF; MIB]).await.unwrap();
+    alice.chat.broadcast("").await.unwrap();
+
+    let private = soon(bob.chat.recv()).await.unwrap();
+    assert_eq!(private.from.id, alice.node.id());
+    assert!(private.data == vec![0xFF; MIB].into());
+    assert_eq!([bob.read().await, carol.read().await], ["", ""]);
+    assert_eq!(soon(at_bob.channel("chat").unwrap().recv()).await.unwrap().data, "elsewhere".into());
+
+    bob.room.unreliable_channel("chat").unwrap().send(&private.from, "datagram").await.unwrap();
+    assert_eq!(alice.read().await, "datagram");
+}
+
+#[tokio::test]
+async fn nothing_is_lost_or_repeated_when_either_side_reconnects() {
+    let server = TestServer::start_with(&Options::default().relay_only(true)).unwrap();
+    let [mut alice, mut bob] = meet(&server, ["alice", "bob"]).await;
+
+    for name in ["bob", "alice"] {
+        // The outage starts before the delayed acknowledgement, so this message is sent twice.
+        alice.chat.broadcast("before").await.unwrap();
+        assert_eq!(bob.read().await, "before");
+        server.disconnect(name).unwrap();
+        if name == "bob" { &mut alice } else { &mut bob }.sees(0).await;
+
+        for number in 0..100 {
+            alice.chat.broadcast(number.to_string()).await.unwrap();
+        }
+        server.reconnect(name).unwrap();
+        for number in 0..100 {
+            assert_eq!(bob.read().await, number.to_string());
+        }
+    }
+    assert_eq!(alice.chat.missed().now_or_never(), None);
+}
+
+#[tokio::test]
+async fn a_member_that_enters_again_gets_no_history() {
+    let server = TestServer::start().unwrap();
+    let [mut alice, bob] = meet(&server, ["alice", "bob"]).await;
+    alice.chat.broadcast("first stay").await.unwrap();
+    assert_eq!(bob.read().await, "first stay");
+
+    drop(bob.room);
+    alice.sees(0).await;
+    alice.chat.broadcast("secret").await.unwrap();
+    assert!(matches!(bob.chat.recv().await, Err(MessageError::Left)));
+
+    let bob = Member::enter(bob.node).await;
+    alice.sees(1).await;
+    alice.chat.broadcast("second stay").await.unwrap();
+    assert_eq!(bob.read().await, "second stay");
+}
+
+#[tokio::test]
+async fn leaving_delivers_messages_that_still_need_a_connection() {
+    let server = TestServer::start().unwrap();
+    let [alice, bob, carol] = meet(&server, ["alice", "bob", "carol"]).await;
+
+    bob.chat.send("alice", "leaves the room").await.unwrap();
+    drop(bob.room);
+    assert_eq!(alice.read().await, "leaves the room");
+    assert_eq!(soon(bob.chat.missed()).await, None);
+
+    carol.chat.send("alice", "shuts down").await.unwrap();
+    soon(carol.node.leave()).await;
+    assert_eq!(alice.read().await, "shuts down");
+}
+
+#[tokio::test]
+async fn a_member_that_does_not_read_is_reported_and_blocks_nothing() {
+    let server = TestServer::start().unwrap();
+    let [alice, bob, carol] = meet(&server, ["alice", "bob", "carol"]).await;
+
+    for number in 0..24 {
+        soon(alice.chat.broadcast(vec![number; MIB])).await.unwrap();
+        assert_eq!(soon(bob.chat.recv()).await.unwrap().data[0], number);
+    }
+    alice.room.channel("other").unwrap().send("carol", "still works").await.unwrap();
+    soon(carol.room.channel("other").unwrap().recv()).await.unwrap();
+
+    let missed = alice.chat.missed().now_or_never().flatten().unwrap();
+    assert_eq!((missed.member.id, missed.reason), (carol.node.id(), MissedReason::QueueFull));
+    for _ in missed.count..24 {
+        soon(carol.chat.recv()).await.unwrap();
+    }
+    assert_eq!(soon(alice.chat.flush()).await, [missed.member]);
+    assert!(carol.chat.recv().now_or_never().is_none());
+}
+
+#[tokio::test]
+async fn mistakes_are_reported() {
+    let server = TestServer::start().unwrap();
+    let [alice, _bob] = meet(&server, ["alice", "bob"]).await;
+    let moves = alice.room.unreliable_channel("moves").unwrap();
+
+    assert!(matches!(alice.room.channel(""), Err(MessageError::Name(_))));
+    assert!(matches!(alice.chat.send("carol", "hi").await, Err(MessageError::NotMember(_))));
+    assert!(matches!(alice.chat.broadcast(vec![0; MIB + 1]).await, Err(MessageError::TooLarge { .. })));
+    assert!(matches!(moves.broadcast(&[0; 1025]).await, Err(MessageError::TooLarge { .. })));
+    assert_eq!((0..40).filter_map(|index| alice.room.channel(&index.to_string()).ok()).count(), 30);
+
+    let unknown = alice.room.channel("0").unwrap();
+    unknown.broadcast("hi").await.unwrap();
+    drop(alice.room);
+    assert_eq!(soon(unknown.missed()).await.unwrap().reason, MissedReason::ChannelNotOpen);
+    assert!(matches!(unknown.broadcast("hi").await, Err(MessageError::Left)));
+}
