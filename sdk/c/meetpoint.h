@@ -13,7 +13,7 @@
  *
  * Handles can be freed in any order. A stream keeps its connection open. When a node is freed,
  * its connections finish sending any data that was already written, and then close. However, a
- * `meetpoint_stream`, an open listener or an unfinished attempt keeps its node running.
+ * `meetpoint_stream`, a channel, an open listener or an unfinished attempt keeps its node running.
  *
  * The library copies its arguments and does not retain pointers, except for callbacks and
  * contexts. It may overwrite the whole of an output buffer. A returned string is owned by its
@@ -132,6 +132,9 @@ typedef struct meetpoint_recv meetpoint_recv;
 typedef struct meetpoint_room meetpoint_room;
 typedef struct meetpoint_member meetpoint_member;
 typedef struct meetpoint_members meetpoint_members;
+typedef struct meetpoint_channel meetpoint_channel;
+typedef struct meetpoint_message meetpoint_message;
+typedef struct meetpoint_missed meetpoint_missed;
 typedef struct meetpoint_events meetpoint_events;
 typedef struct meetpoint_event meetpoint_event;
 typedef struct meetpoint_poller meetpoint_poller;
@@ -219,8 +222,8 @@ typedef int (*meetpoint_fetch_pass)(void *context, const char *node_id, char *pa
  * that the current pass does not grant.
  *
  * `context` must remain valid until this function fails, or until the node and all of its
- * protocols, listeners, attempts and `meetpoint_stream` handles have been freed. In both cases, the
- * library first waits for any running call of `fetch` to return. */
+ * protocols, listeners, channels, attempts and `meetpoint_stream` handles have been freed. In both
+ * cases, the library first waits for any running call of `fetch` to return. */
 meetpoint_status meetpoint_node_start_with_pass(const char *const settings[], meetpoint_fetch_pass fetch, void *context,
                                                 meetpoint_node **node);
 
@@ -394,7 +397,7 @@ meetpoint_status meetpoint_room_members(const meetpoint_room *room, meetpoint_me
 /* Leaves the room. Calls that are blocked on this room in other threads return an error. */
 meetpoint_status meetpoint_room_leave(const meetpoint_room *room);
 
-/* Frees the handle, and leaves the room if the node is still in it. */
+/* Frees the handle. The node leaves the room once its channels have been freed as well. */
 void meetpoint_room_free(meetpoint_room *room);
 
 /* Returns the member at the zero-based `index`, or NULL if the index is out of range. The member
@@ -413,6 +416,72 @@ const char *meetpoint_member_owner(const meetpoint_member *member);
 const char *meetpoint_member_tag(const meetpoint_member *member, size_t index);
 const char *meetpoint_member_metadata(const meetpoint_member *member, const char *key);
 void meetpoint_member_free(meetpoint_member *member);
+
+/* ---- Messages in rooms ---- */
+
+/* Opens a named channel for messages between the members of a room. The handle keeps the node
+ * running and in the room, unless you leave explicitly.
+ *
+ * If `reliable` is not 0, messages of up to 1 MiB arrive once and in their sender's order, or are
+ * reported by meetpoint_channel_missed(). Otherwise, they are datagrams of up to 1,024 bytes.
+ *
+ * Handles with the same name share their messages and reports, so each is returned only once. */
+meetpoint_status meetpoint_room_channel(const meetpoint_room *room, const char *name, int reliable,
+                                        meetpoint_channel **channel);
+
+/* These queue bytes or UTF-8 text for the member with the given ID or name.
+ *
+ * The message is queued if and only if the result is MEETPOINT_OK, so you can repeat the call after
+ * MEETPOINT_TIMEOUT or MEETPOINT_WOULD_BLOCK. It blocks while earlier sends on this handle have
+ * left 4 MiB queued for that member, unless the member has made no progress for 10 seconds.
+ *
+ * Returns MEETPOINT_REFUSED if the member is known to be unable to receive the message, or
+ * MEETPOINT_PROTOCOL_NOT_ACCEPTED if that is because its SDK is too old. */
+meetpoint_status meetpoint_channel_send(const meetpoint_channel *channel, const char *member, const void *data,
+                                        size_t length);
+meetpoint_status meetpoint_channel_send_text(const meetpoint_channel *channel, const char *member, const char *text);
+
+/* Like the two functions above, but for all other members. These only wait for the fastest member,
+ * and never fail because of a single one. */
+meetpoint_status meetpoint_channel_broadcast(const meetpoint_channel *channel, const void *data, size_t length);
+meetpoint_status meetpoint_channel_broadcast_text(const meetpoint_channel *channel, const char *text);
+
+/* Blocks until the next message. Once this node is no longer in the room and all messages have been
+ * read, it fails like meetpoint_room_next(). */
+meetpoint_status meetpoint_channel_receive(const meetpoint_channel *channel, meetpoint_message **message);
+
+/* Blocks until the next report that a member may have missed messages from this node. Returns
+ * MEETPOINT_NODE_ENDED once this node is no longer in the room and all reports have been read. */
+meetpoint_status meetpoint_channel_missed(const meetpoint_channel *channel, meetpoint_missed **missed);
+
+/* Blocks until the reliable messages sent so far have been delivered. `unconfirmed` lists the
+ * members that have missed any since the previous flush, or have made no progress for 10 seconds.
+ *
+ * After MEETPOINT_WOULD_BLOCK, the next call continues the same flush, which does not cover the
+ * messages that you have sent in between. */
+meetpoint_status meetpoint_channel_flush(const meetpoint_channel *channel, meetpoint_members **unconfirmed);
+
+/* Frees the handle. Queued messages are still delivered, and unread ones remain available to other
+ * handles with the same name. */
+void meetpoint_channel_free(meetpoint_channel *channel);
+
+/* Accessors for a message, which owns the results. Each returns NULL or 0 if `message` is NULL.
+ *
+ * The data and its length are available for every message. meetpoint_message_text() returns the
+ * same data with a terminating zero if it was sent as text, and NULL otherwise. */
+const meetpoint_member *meetpoint_message_sender(const meetpoint_message *message);
+const void *meetpoint_message_data(const meetpoint_message *message);
+size_t meetpoint_message_length(const meetpoint_message *message);
+const char *meetpoint_message_text(const meetpoint_message *message);
+void meetpoint_message_free(meetpoint_message *message);
+
+/* Accessors for a report, which owns the results. Each returns NULL or 0 if `missed` is NULL. The
+ * reason is a stable name, such as "member_left" or "queue_full". The text is meant for people. */
+const meetpoint_member *meetpoint_missed_member(const meetpoint_missed *missed);
+uint64_t meetpoint_missed_count(const meetpoint_missed *missed);
+const char *meetpoint_missed_reason(const meetpoint_missed *missed);
+const char *meetpoint_missed_text(const meetpoint_missed *missed);
+void meetpoint_missed_free(meetpoint_missed *missed);
 
 /* ---- Events ---- */
 
@@ -590,7 +659,8 @@ meetpoint_status meetpoint_poller_new(meetpoint_poller **poller);
 meetpoint_fd meetpoint_poller_fd(const meetpoint_poller *poller);
 
 /* Makes a handle non-blocking until it is freed. It can be a node, attempt, listener, stream,
- * connection, send, recv, room or events handle. Handles that it creates must be added separately.
+ * connection, send, recv, room, channel or events handle. Handles that it creates must be added
+ * separately.
  *
  * Instead of blocking, calls on the handle return MEETPOINT_WOULD_BLOCK. The poller reports
  * `context` once now, and then whenever such a call should be repeated. It is not reported for

@@ -78,7 +78,7 @@ impl<'a> AnyPollable<'a> {
         // SAFETY: The header requires a handle, and every handle is larger than the tag.
         if unsafe { self.0.cast::<u32>().read_unaligned() } != TAG {
             let text = "this pointer cannot be added to a poller; pass a node, attempt, listener, stream, \
-                        connection, send, recv, room or events handle, and not its address";
+                        connection, send, recv, room, channel or events handle, and not its address";
             return Err(Failure::new(Kind::Argument, text));
         }
 

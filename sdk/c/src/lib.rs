@@ -13,6 +13,7 @@
 mod attempt;
 mod byte_stream;
 mod call;
+mod channel;
 mod close_reason;
 mod connection;
 mod diagnostics;
@@ -23,6 +24,7 @@ mod ffi;
 mod last_thread;
 mod listener;
 mod member;
+mod message;
 mod node;
 mod passes;
 mod pollable;

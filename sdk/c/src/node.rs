@@ -33,12 +33,29 @@ pub(crate) struct Node {
 #[derive(Clone)]
 pub(crate) struct KeepAlive {
     endpoint: Arc<Endpoint>,
-    _backend: Option<Arc<Backend>>,
+    backend: Option<Arc<Backend>>,
 }
 
 impl KeepAlive {
     pub(crate) fn downgrade(&self) -> Weak<Endpoint> {
         Arc::downgrade(&self.endpoint)
+    }
+}
+
+/// Lets a handle that does not keep its node running create one that does.
+pub(crate) struct WeakKeepAlive {
+    endpoint: Weak<Endpoint>,
+    backend: Weak<Backend>,
+}
+
+impl WeakKeepAlive {
+    pub(crate) fn new(keep_alive: &KeepAlive) -> Self {
+        let backend = keep_alive.backend.as_ref().map(Arc::downgrade).unwrap_or_default();
+        Self { endpoint: keep_alive.downgrade(), backend }
+    }
+
+    pub(crate) fn upgrade(&self) -> Option<KeepAlive> {
+        Some(KeepAlive { endpoint: self.endpoint.upgrade()?, backend: self.backend.upgrade() })
     }
 }
 
@@ -122,7 +139,7 @@ fn begin_start(settings: &Pairs<'_>, backend: Option<Backend>) -> Result<Attempt
         within(limit, Endpoint::start(&settings, configure)).await?
     };
     Ok(Attempt::begin(Weak::new(), work, move |endpoint: Endpoint| {
-        let keep_alive = KeepAlive { endpoint: Arc::new(endpoint.clone()), _backend: backend.map(Arc::new) };
+        let keep_alive = KeepAlive { endpoint: Arc::new(endpoint.clone()), backend: backend.map(Arc::new) };
         Outcome { node: Node::handle(endpoint, keep_alive), ..Outcome::default() }
     }))
 }

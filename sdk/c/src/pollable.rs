@@ -1,7 +1,7 @@
 //! Handles that block by default, and become non-blocking when they are added to a poller.
 
 use std::ops::Deref;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::task::{Poll, Waker};
 
@@ -44,6 +44,14 @@ pub(crate) struct Header {
 /// the receive budget for as long as the application ignores it.
 pub(crate) struct Pending<T>(Mutex<Option<AbortOnDropHandle<Result<T, Failure>>>>);
 
+/// An operation that would have blocked, and that only makes progress when the call is repeated.
+///
+/// Unlike [`Pending`], it never holds a result, so freeing its handle loses nothing. It must not
+/// hold a lock while it waits.
+pub(crate) struct Suspended<T>(Mutex<Option<Operation<T>>>);
+
+type Operation<T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send>>;
+
 impl<T: Send + Sync> Pollable<T> {
     pub(crate) fn new(value: T, node: Weak<Endpoint>) -> Self {
         Self { header: Header { tag: TAG, registration: OnceLock::new() }, node, value }
@@ -79,6 +87,21 @@ impl<T: Send + Sync> Pollable<T> {
         let joined = ready(poll_once(task, &waker))?;
         *pending = None;
         Ok(task_result(joined)?)
+    }
+
+    /// Like [`Pollable::run`], but without a task.
+    pub(crate) fn resume<R>(
+        &self,
+        suspended: &Suspended<R>,
+        operation: impl Future<Output = Result<R, Failure>> + Send + 'static,
+    ) -> Result<R, Error> {
+        let Some(waker) = self.waker() else { return Ok(wait(operation)?) };
+
+        let mut suspended = lock(&suspended.0);
+        let operation = suspended.get_or_insert_with(|| Box::pin(operation));
+        let result = ready(poll_once(operation, &waker))?;
+        *suspended = None;
+        Ok(result?)
     }
 
     /// Reads from a stream. This needs no task, because streams keep the waker of a canceled read.
@@ -139,6 +162,12 @@ impl<T> Pending<T> {
 }
 
 impl<T> Default for Pending<T> {
+    fn default() -> Self {
+        Self(Mutex::new(None))
+    }
+}
+
+impl<T> Default for Suspended<T> {
     fn default() -> Self {
         Self(Mutex::new(None))
     }

@@ -11,18 +11,22 @@ use crate::call::{enter, free};
 use crate::error::Status;
 use crate::ffi::{Out, Pairs, Text, given, handle};
 use crate::member::{Member, Members};
-use crate::node::Node;
+use crate::node::{KeepAlive, Node, WeakKeepAlive};
 use crate::pollable::{Pending, Pollable};
 
 /// `meetpoint_room`
 pub(crate) struct Room {
-    room: Arc<meetpoint_bindings::Room>,
+    pub(crate) room: Arc<meetpoint_bindings::Room>,
+    pub(crate) leave_on_drop: Arc<LeaveOnDrop>,
+    pub(crate) keep_alive: WeakKeepAlive,
     reading: Pending<(bool, RoomMember)>,
 }
 
 impl Room {
-    fn new(room: sdk::Room) -> Self {
-        Self { room: Arc::new(meetpoint_bindings::Room::new(room)), reading: Pending::default() }
+    fn new(room: sdk::Room, keep_alive: &KeepAlive) -> Self {
+        let room = Arc::new(meetpoint_bindings::Room::new(room));
+        let leave_on_drop = Arc::new(LeaveOnDrop(Arc::clone(&room)));
+        Self { room, leave_on_drop, keep_alive: WeakKeepAlive::new(keep_alive), reading: Pending::default() }
     }
 
     /// Returns a subscription that starts with the current members.
@@ -33,10 +37,13 @@ impl Room {
     }
 }
 
-impl Drop for Room {
+/// Leaves a room once its handle and all of its channels have been freed.
+pub(crate) struct LeaveOnDrop(Arc<meetpoint_bindings::Room>);
+
+impl Drop for LeaveOnDrop {
     fn drop(&mut self) {
         // Subscriptions and canceled tasks may still refer to the room.
-        self.room.leave();
+        self.0.leave();
     }
 }
 
@@ -78,7 +85,7 @@ fn begin_room(
         Ok(within(limit, node.room_with(&name, metadata.into_iter().collect())).await??)
     };
     Ok(Attempt::begin(keep_alive.downgrade(), work, move |room| Outcome {
-        room: handle(Pollable::new(Room::new(room), keep_alive.downgrade())),
+        room: handle(Pollable::new(Room::new(room, &keep_alive), keep_alive.downgrade())),
         ..Outcome::default()
     }))
 }

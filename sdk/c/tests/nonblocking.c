@@ -3,41 +3,14 @@
 #include <sys/epoll.h>
 
 #include "nodes.h"
+#include "polling.h"
 
-#define WOULD_BLOCK(call) EXPECT((call) == MEETPOINT_WOULD_BLOCK)
-
-/* Repeats a call each time that the handle is reported, until it returns the expected status. */
-#define RETURNS(expected, handle, call)                                         \
-    do {                                                                        \
-        meetpoint_status status;                                                \
-        while ((status = (call)) == MEETPOINT_WOULD_BLOCK) wait_for(handle);    \
-        EXPECT(status == (expected));                                           \
-    } while (0)
-#define COMPLETES(handle, call) RETURNS(MEETPOINT_OK, handle, call)
-
-static meetpoint_poller *poller;
 static meetpoint_node *alice;
 static meetpoint_node *bob;
 static meetpoint_listener *listener;
 /* This exceeds the flow control window of a peer that does not read. */
 static char payload[20 << 20];
 static char buffer[1 << 16];
-
-static void wait_for(const void *handle) {
-    struct pollfd descriptor = {.fd = meetpoint_poller_fd(poller), .events = POLLIN};
-    void *context = NULL;
-
-    while (context != handle) {
-        if (!is_ready(meetpoint_poller_next(poller, &context))) EXPECT(poll(&descriptor, 1, PATIENCE) == 1);
-    }
-}
-
-/* Consumes the initial report, which could otherwise hide a lost wakeup. */
-static void *add(void *handle) {
-    WORKS(meetpoint_poller_add(poller, handle, handle));
-    wait_for(handle);
-    return handle;
-}
 
 static meetpoint_outcome finish(meetpoint_attempt *attempt) {
     meetpoint_outcome outcome;
