@@ -10,6 +10,7 @@ had arrived are there for the next call, and what was given to `SendStream.write
 from __future__ import annotations
 
 from . import _native
+from .channels import Channel, Message, MissedMessages
 from .close_reason import CloseReason
 from .cluster import Cluster
 from .connection import Connection, ConnectionStats, PathInfo
@@ -71,6 +72,7 @@ __all__ = [
     "ArgumentError",
     "Behavior",
     "BrokenPipe",
+    "Channel",
     "Classified",
     "CloseReason",
     "Cluster",
@@ -92,7 +94,9 @@ __all__ = [
     "LeaseError",
     "Left",
     "Listener",
+    "Message",
     "Missed",
+    "MissedMessages",
     "NoServer",
     "Node",
     "NodeEnded",

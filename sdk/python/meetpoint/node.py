@@ -20,7 +20,8 @@ from .listener import Listener, run_handler, run_protocol
 from .logs import Log, LogInfo, Settings, log_info
 from .operations import complete
 from .passes import FetchPass, backend
-from .rooms import Room, RoomMember
+from .room_member import RoomMember, name_or_id
+from .rooms import Room
 from .start import NotStarted, Texts, pairs
 from .streams import LIMIT
 from .transport import StreamHandler, StreamPair
@@ -44,7 +45,7 @@ class Protocol:
 
         After `timeout` seconds, raises TimedOut, which reports what the call was waiting for.
         """
-        return Connection(await self._endpoint.connect(_name_or_id(peer), False, timeout))
+        return Connection(await self._endpoint.connect(name_or_id(peer), False, timeout))
 
     async def connect_when_present(self, peer: str, *, timeout: float | None = None) -> Connection:
         """Like `connect`, but waits for the peer to join."""
@@ -199,7 +200,7 @@ class Node(Protocol):
 
     def explain(self, peer: str | RoomMember) -> str:
         """Describes why the connection to a peer is direct, is relayed or has failed."""
-        return self._endpoint.explain(_name_or_id(peer))
+        return self._endpoint.explain(name_or_id(peer))
 
     async def dial(
         self, peer: str | RoomMember, service: str, *, timeout: float | None = None, limit: int = LIMIT
@@ -211,7 +212,7 @@ class Node(Protocol):
         TimedOut, which are all subclasses of OSError. `timeout` shortens the default of 30 seconds.
         """
         _check_limit(limit)
-        stream = await self._endpoint.dial(_name_or_id(peer), service, False, timeout)
+        stream = await self._endpoint.dial(name_or_id(peer), service, False, timeout)
         return open_streams(stream, service, limit)
 
     async def dial_when_present(
@@ -219,7 +220,7 @@ class Node(Protocol):
     ) -> StreamPair:
         """Like `dial`, but waits for the peer to come online, indefinitely by default."""
         _check_limit(limit)
-        stream = await self._endpoint.dial(_name_or_id(peer), service, True, timeout)
+        stream = await self._endpoint.dial(name_or_id(peer), service, True, timeout)
         return open_streams(stream, service, limit)
 
     async def listen(self, service: str, handler: StreamHandler | None = None, *, limit: int = LIMIT) -> Listener:
@@ -254,7 +255,7 @@ class Node(Protocol):
         if ssl is None and server_hostname is not None:
             raise ArgumentError("server_hostname can only be used together with ssl")
 
-        stream = await self._endpoint.dial(_name_or_id(peer), service, False, timeout)
+        stream = await self._endpoint.dial(name_or_id(peer), service, False, timeout)
         hostname = server_hostname or stream.connection().peer_name
         return await open_protocol(stream, service, protocol_factory, ssl, hostname)
 
@@ -297,10 +298,6 @@ class Node(Protocol):
     def events(self) -> AsyncIterator[Event]:
         """The events from now on, after those that describe the present state. They end with the node."""
         return Arrivals(self._endpoint.events(), event)
-
-
-def _name_or_id(peer: str | RoomMember) -> str:
-    return peer.id if isinstance(peer, RoomMember) else peer
 
 
 def _check_limit(limit: int) -> None:

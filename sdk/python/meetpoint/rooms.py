@@ -3,22 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Coroutine
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from . import _native
+from .channels import Channel
+from .exclusive import RunningLoops
 from .operations import complete
+from .room_member import RoomMember
 
-
-@dataclass(frozen=True)
-class RoomMember:
-    """Another node in a room. The server attests `owner` and `tags`; nobody has checked `metadata`."""
-
-    id: str
-    name: str
-    owner: str | None
-    tags: list[str] = field(hash=False)
-    metadata: dict[str, str] = field(hash=False)
+__all__ = ["Room", "RoomEvent", "RoomMember"]
 
 
 @dataclass(frozen=True)
@@ -42,6 +36,7 @@ class Room(AsyncIterator[RoomEvent]):
 
     def __init__(self, native: _native.Room) -> None:
         self._native = native
+        self._loops = RunningLoops()
 
     @property
     def members(self) -> list[RoomMember]:
@@ -57,6 +52,14 @@ class Room(AsyncIterator[RoomEvent]):
     async def next_joined(self) -> RoomMember:
         """Waits for a new member that is still in the room. Raises NodeEnded after leaving."""
         return RoomMember(*await complete(self._native.next_joined()))
+
+    def channel(self, name: str, reliable: bool = True) -> Channel:
+        """Opens a channel for messages. Do this soon after entering, because senders wait for it.
+
+        Reliable messages of up to 1 MiB arrive once and in their sender's order, or are reported by
+        `Channel.missed`. Unreliable ones are datagrams of up to 1,024 bytes.
+        """
+        return Channel(self._native.channel(name, reliable), name, self._loops)
 
     def leave(self) -> None:
         """Leaves the room."""

@@ -9,6 +9,7 @@
 
 mod arrivals;
 mod byte_stream;
+mod channel;
 mod close_reason;
 #[cfg(feature = "cluster")]
 mod cluster;
@@ -34,6 +35,8 @@ mod _native {
     use crate::arrivals::Arrivals;
     #[pymodule_export]
     use crate::byte_stream::{ByteStream, Listener};
+    #[pymodule_export]
+    use crate::channel::Channel;
     #[pymodule_export]
     use crate::close_reason::is_transient_reason;
     #[cfg(feature = "cluster")]

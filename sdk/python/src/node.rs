@@ -158,7 +158,7 @@ impl Endpoint {
         let node = Arc::clone(&self.0.node);
         Operation::new(async move {
             let room = node.room_with(&name, metadata).await?;
-            Ok(Room(Arc::new(bindings::Room::new(room))))
+            Ok(Room { room: Arc::new(bindings::Room::new(room)), node: Arc::downgrade(&node) })
         })
     }
 

@@ -2,20 +2,21 @@
 //! or leaves.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use meetpoint::RoomMember;
+use meetpoint::{Node, RoomMember};
 use meetpoint_bindings::{self as bindings, Failure, Kind};
 use pyo3::prelude::*;
 
 use crate::arrivals::Arrivals;
-use crate::futures::make;
+use crate::channel::Channel;
+use crate::futures::{exception, make};
 use crate::operation::Operation;
 
 /// The fields of `RoomMember` in Python.
 type Fields = (String, String, Option<String>, Vec<String>, BTreeMap<String, String>);
 
-fn fields(member: RoomMember) -> Fields {
+pub(crate) fn fields(member: RoomMember) -> Fields {
     (member.id.to_string(), member.name, member.owner, member.tags, member.metadata)
 }
 
@@ -30,30 +31,38 @@ fn event(next: Result<(bool, RoomMember), Failure>) -> Result<Option<(bool, Fiel
 
 /// A room that this node is in.
 #[pyclass(frozen)]
-pub(crate) struct Room(pub(crate) Arc<bindings::Room>);
+pub(crate) struct Room {
+    pub(crate) room: Arc<bindings::Room>,
+    pub(crate) node: Weak<Node>,
+}
 
 #[pymethods]
 impl Room {
     fn members(&self) -> Vec<Fields> {
-        self.0.members().into_iter().map(fields).collect()
+        self.room.members().into_iter().map(fields).collect()
     }
 
     /// Starts a loop over the events, which lasts until Python drops the result.
     fn events(&self) -> Arrivals {
-        Arrivals::new(Arc::new(self.0.events()), async |events| Ok(event(events.next().await)?.map(make)))
+        Arrivals::new(Arc::new(self.room.events()), async |events| Ok(event(events.next().await)?.map(make)))
     }
 
     fn next(&self) -> Operation {
-        let room = Arc::clone(&self.0);
+        let room = Arc::clone(&self.room);
         Operation::new(async move { event(room.next().await) })
     }
 
     fn next_joined(&self) -> Operation {
-        let room = Arc::clone(&self.0);
+        let room = Arc::clone(&self.room);
         Operation::new(async move { room.next_joined().await.map(fields) })
     }
 
+    fn channel(&self, py: Python<'_>, name: &str, is_reliable: bool) -> PyResult<Channel> {
+        let channel = self.room.channel(name, is_reliable).map_err(|failure| exception(py, failure))?;
+        Ok(Channel::new(channel, self.node.upgrade()))
+    }
+
     fn leave(&self) {
-        self.0.leave();
+        self.room.leave();
     }
 }

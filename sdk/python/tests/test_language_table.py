@@ -62,6 +62,7 @@ def rust_names() -> set[str]:
 
 def python_names() -> set[str]:
     names = {f'"{setting}"' for setting in inspect.signature(meetpoint.Node).parameters}
+    names.update(f'"{setting}"' for setting in inspect.signature(meetpoint.Room.channel).parameters)
     names.update(f"aiohttp.{name}" for name in meetpoint.aiohttp.__all__)
     for name, item in {**vars(meetpoint), **vars(meetpoint.testing)}.items():
         names.add(name)
@@ -87,7 +88,7 @@ def javascript_names() -> set[str]:
     for name, (base, body) in types.items():
         inherited = types[base][1] if base in types else ""
         members = re.findall(r"(?m)^  (?:async |get |readonly )?(\w+)[(?:]", body + inherited)
-        if name in ("JoinOptions", "ConnectOptions"):
+        if name in ("JoinOptions", "ConnectOptions", "ChannelOptions"):
             names.update(f'"{member}"' for member in members)
         elif name != "LoadOptions":
             names.update(f"{name}.{member}" for member in members)

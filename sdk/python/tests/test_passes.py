@@ -41,12 +41,17 @@ class Passes(unittest.IsolatedAsyncioTestCase):
 
     async def test_a_removed_member_receives_the_reason(self) -> None:
         async with user("cat") as cat, await cat.room("Friday night") as room:
+            chat = room.channel("chat")
             command = [os.environ["CLI"], "rooms", "remove", "Friday night", cat.id, "--reason", "Too loud"]
             await asyncio.to_thread(subprocess.check_output, command)
 
             with self.assertRaises(meetpoint.Refused) as caught:
                 await soon(room.next_joined())
             self.assertEqual(caught.exception.code, "removed_from_room")
+            self.assertEqual(caught.exception.detail, "Too loud")
+
+            with self.assertRaises(meetpoint.Refused) as caught:
+                await soon(chat.__aiter__().__anext__())
             self.assertEqual(caught.exception.detail, "Too loud")
 
     async def test_a_room_is_listed_and_left_while_a_task_waits(self) -> None:
