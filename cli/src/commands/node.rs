@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint::sources::{HttpList, Mdns, Multicast, SeedFile};
-use meetpoint::{ConnectError, Connection, EffectiveNetwork, Event, Events, Listener, Node, StartError};
+use meetpoint::{ConnectError, Connection, EffectiveNetwork, Event, Events, Node, StartError};
 use meetpoint_proto::JoinToken;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::ProfileError;
 use serde_json::json;
-use tokio::io::AsyncWriteExt as _;
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -23,6 +22,7 @@ use crate::log::target;
 use crate::os::signals::Stop;
 use crate::output;
 
+mod echo;
 mod membership;
 mod printer;
 mod rooms;
@@ -39,8 +39,6 @@ const MIN_PING_INTERVAL: Duration = Duration::from_millis(10);
 const ECHO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest time that `--settle` waits. STUN gives up after about the same time.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest stream that `--echo` accepts. It is held in memory, one per peer.
-const MAX_ECHO_BYTES: usize = 1 << 20;
 /// The service that peers can dial if `--echo` is set.
 const ECHO_SERVICE: &str = "echo";
 /// Time between two attempts to connect again to a peer that is present.
@@ -58,7 +56,7 @@ pub(crate) async fn run(args: NodeArgs) -> Result<(), Failure> {
     let mut tasks = JoinSet::new();
     tasks.spawn(accept(Arc::clone(&node), Arc::clone(&printer), args.echo));
     if args.echo {
-        tasks.spawn(echo_dialed_streams(node.listen(ECHO_SERVICE).map_err(Failure::failed)?));
+        tasks.spawn(echo::serve_listener(node.listen(ECHO_SERVICE).map_err(Failure::failed)?));
     }
     if let Some(file) = args.membership_file {
         membership::save(&node, &file)?;
@@ -252,7 +250,7 @@ async fn accept(node: Arc<Node>, printer: Arc<EventPrinter>, echo: bool) -> Resu
     while let Some(connection) = node.accept().await {
         serving.spawn(watch_path(connection.clone(), peer_name(&node, &connection), Arc::clone(&printer)));
         if echo {
-            serving.spawn(echo_streams(connection));
+            serving.spawn(echo::serve_connection(connection));
         } else {
             serving.spawn(async move {
                 connection.closed().await;
@@ -270,34 +268,6 @@ fn peer_name(node: &Node, connection: &Connection) -> String {
         .into_iter()
         .find(|peer| peer.id == id)
         .map_or_else(|| connection.peer_name().to_owned(), |peer| peer.name)
-}
-
-/// Echoes each stream. The streams of a connection are handled one after the other, so that a peer can use only a
-/// bounded amount of memory.
-async fn echo_streams(connection: Connection) {
-    while let Ok((mut send, mut recv)) = connection.accept_bi().await {
-        let Ok(bytes) = recv.read_to_end(MAX_ECHO_BYTES).await else { continue };
-        if send.write_all(&bytes).await.is_ok() {
-            // An error means that the connection is closed; the next `accept_bi` ends the loop.
-            let _ = send.finish();
-        }
-    }
-}
-
-/// Echoes the streams that peers open with `dial`, until the node shuts down.
-async fn echo_dialed_streams(listener: Listener) -> Result<(), Failure> {
-    let mut serving = JoinSet::new();
-    while let Ok((stream, _peer)) = listener.accept().await {
-        let (mut reader, mut writer) = stream.into_split();
-        serving.spawn(async move {
-            tokio::io::copy(&mut reader, &mut writer).await?;
-            writer.shutdown().await
-        });
-
-        // A failed stream only affects the peer that opened it.
-        while serving.try_join_next().is_some() {}
-    }
-    Ok(())
 }
 
 /// Prints each new path of a connection.
