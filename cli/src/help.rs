@@ -58,15 +58,17 @@ const GROUPS: [(&str, &[&str]); 5] = [
 ];
 
 /// Arguments, and what they do.
-const EXAMPLES: [(&str, &str); 3] = [
+const EXAMPLES: [(&str, &str); 4] = [
     ("demo", "Try Meetpoint on this machine"),
+    ("serve --dev", "Run a temporary server for development"),
     ("serve", "Run a server for a private network"),
     ("serve --public example.org", "Run a public server, with STUN and TURN"),
 ];
 
 /// The flags of `serve -h`, each with a text that fits a line of 80 columns.
-const SERVE_FLAGS: [(&str, &str); 10] = [
+const SERVE_FLAGS: [(&str, &str); 11] = [
     ("public", "Public hostname or IP address, or `auto`"),
+    ("dev", "Temporary local server without credentials"),
     ("data", "Data directory (registry, keys and tokens)"),
     ("http", "Address for nodes, the API, docs and dashboard"),
     ("cluster-network-type", "DYNAMIC (default), PRIVATE or PUBLIC"),
@@ -116,7 +118,11 @@ fn serve_summary(serve: &Command) -> String {
     let mut page = head(serve, "Common options");
     for (long, purpose) in SERVE_FLAGS {
         let Some(arg) = serve.get_arguments().find(|arg| arg.get_long() == Some(long)) else { continue };
-        let flag = format!("--{long} <{}>", arg.get_value_names().unwrap_or_default().join(" "));
+        let flag = if arg.get_action().takes_values() {
+            format!("--{long} <{}>", arg.get_value_names().unwrap_or_default().join(" "))
+        } else {
+            format!("--{long}")
+        };
         let _ = writeln!(page, "  {flag:29}  {purpose}");
     }
     page + "\nBy default, the cluster is private until a public seed is registered.\n\

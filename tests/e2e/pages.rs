@@ -32,6 +32,7 @@ macro_rules! in_each_browser {
 
 mod conformance;
 mod data_channels;
+mod dev_server;
 mod example;
 mod frameworks;
 mod joining;

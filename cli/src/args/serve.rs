@@ -1,7 +1,7 @@
 //! Arguments for `meetpoint serve`.
 //!
-//! Most options are defined by the server library. This module adds the options for LAN
-//! announcements.
+//! Most options are defined by the server library. This module adds `--dev` and the options for
+//! LAN announcements.
 
 use std::time::Duration;
 
@@ -14,6 +14,13 @@ use super::duration;
 /// `meetpoint serve`.
 #[derive(Debug, Args)]
 pub(crate) struct ServeCommand {
+    /// Run a temporary server for development on this machine.
+    ///
+    /// The server listens only on loopback (127.0.0.1:8080 by default), and deletes its data when
+    /// it exits. Local programs and pages from localhost can join and enter any room without
+    /// credentials. Settings for a deployment, such as --public, --seed and --data, are rejected.
+    #[arg(long, env = "MEETPOINT_DEV")]
+    pub(crate) dev: bool,
     #[command(flatten)]
     pub(crate) serve: ServeArgs,
     #[command(flatten)]

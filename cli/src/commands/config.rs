@@ -14,7 +14,7 @@ use meetpoint_server::{Invocation, LayerError, Layered, Origin, Setting};
 use serde_json::{Value, json};
 
 use crate::args::{Cli, CompletionsArgs, ConfigArgs, ConfigCommand, ExplainedCommand, ManArgs};
-use crate::commands::node;
+use crate::commands::{node, serve};
 use crate::exit::Failure;
 use crate::log::LogFormat;
 use crate::output;
@@ -37,7 +37,9 @@ fn explain(command: ExplainedCommand, json: bool, layered: &Layered) -> Result<(
     };
     // Validated after printing, so that an error is the last line.
     match command {
-        ExplainedCommand::Serve(args) => args.serve.validate().map(drop).map_err(Failure::usage)?,
+        ExplainedCommand::Serve(args) => {
+            serve::validate(&args, &layered.settings).map_err(|error| Failure::usage(error.message()))?;
+        }
         ExplainedCommand::Node(args) => node::builder(&args).map(drop)?,
     }
     printed

@@ -8,8 +8,6 @@
 //! a user namespace. If it cannot create the networks, it explains why and runs on loopback. The
 //! server and nodes are child processes launched from the same binary.
 
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -17,7 +15,7 @@ use meetpoint_lab::{Lab, LabError};
 
 use crate::args::DemoArgs;
 use crate::exit::Failure;
-use crate::log::target;
+use crate::os::scratch::Scratch;
 use crate::os::signals::Stop;
 use crate::output;
 
@@ -76,7 +74,7 @@ struct Running {
 }
 
 fn start(timeline: &Timeline, loopback: bool) -> Result<Running, Failure> {
-    let scratch = Scratch::new()?;
+    let scratch = Scratch::new("demo")?;
     let data = scratch.path().join("data");
     let network = if loopback { None } else { build_network(timeline)? };
 
@@ -104,37 +102,4 @@ fn or_explain<T>(outcome: Result<T, LabError>) -> Result<Option<T>, Failure> {
         output::print(format!("Running the demo without NATs: {}\n", advice::explain(error)))?;
     }
     Ok(outcome.ok())
-}
-
-/// A directory for the demo's data, removed at the end.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new() -> Result<Self, Failure> {
-        // A killed demo leaves its directory behind, and may have had the same process id.
-        let mut attempt = 0;
-        loop {
-            let name = format!("meetpoint-demo-{}-{attempt}", std::process::id());
-            let path = std::env::temp_dir().join(name);
-            match std::fs::create_dir(&path) {
-                Ok(()) => return Ok(Self(path)),
-                Err(error) if error.kind() == ErrorKind::AlreadyExists && attempt < 100 => attempt += 1,
-                Err(error) => {
-                    return Err(Failure::failed(format!("failed to create {}: {error}", path.display())));
-                }
-            }
-        }
-    }
-
-    fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(target: target::DEMO, path = %self.0.display(), %error, "failed to remove demo data");
-        }
-    }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use meetpoint_proto::id::Fingerprint;
-use meetpoint_server::{ConfigSource, Controls, ServeConfig, Server};
+use meetpoint_server::{ConfigSource, Controls, ServeConfig, Server, Setting};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::lifecycle::{self, Started};
@@ -11,9 +11,11 @@ use super::local_server::LocalServer;
 use crate::args::ServeCommand;
 use crate::exit::Failure;
 use crate::log::LogFormat;
+use crate::os::scratch::Scratch;
 use printed::TokenFiles;
 
 mod announce;
+mod dev;
 mod printed;
 
 /// How often to check whether the server's key has changed.
@@ -21,13 +23,19 @@ const FINGERPRINT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Serves until the server is stopped or drained.
 pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat) -> Result<(), Failure> {
-    let mut config = args.serve.validate().map_err(|error| Failure::not_started(error.into()))?;
+    let mut config = validate(&args, &source.first)?;
     config.programs.add_own();
 
     // Dropping the tasks stops the announcements.
     let mut announcing = tokio::task::JoinSet::new();
+    let mut scratch = None;
     lifecycle::run(Some(source), async || {
-        let started = start(config.clone(), log).await?;
+        // The signal handlers are installed by now, so Ctrl-C cannot leave the directory behind.
+        if args.dev {
+            config.data = scratch.insert(Scratch::new("dev")?).path().join("data");
+        }
+
+        let started = start(config.clone(), log, args.dev).await?;
 
         let local = LocalServer::new(started.listening.http, started.controls.fingerprint());
         if let Err(error) = local.save(&config.data) {
@@ -44,7 +52,22 @@ pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat
     .await
 }
 
-async fn start(config: ServeConfig, log: LogFormat) -> Result<Started, Failure> {
+/// Validates the settings, without opening sockets or creating files.
+pub(crate) fn validate(args: &ServeCommand, settings: &[Setting]) -> Result<ServeConfig, Failure> {
+    let mut serve = args.serve.clone();
+    if args.dev {
+        dev::apply(&mut serve, settings)?;
+    }
+
+    let mut config = serve.validate().map_err(|error| Failure::not_started(error.into()))?;
+    if args.dev {
+        // There are no other servers to wait for.
+        config.seed_timing.settle = Duration::ZERO;
+    }
+    Ok(config)
+}
+
+async fn start(config: ServeConfig, log: LogFormat, is_dev: bool) -> Result<Started, Failure> {
     match config.raft.clone() {
         #[cfg(feature = "replication")]
         Some(settings) => {
@@ -66,10 +89,16 @@ async fn start(config: ServeConfig, log: LogFormat) -> Result<Started, Failure> 
         }
         _ => {
             let files = TokenFiles::of(&config);
+            let data = config.data.clone();
             let seed_settle = config.seed_timing.settle;
             let server = Server::bind(config).await.map_err(Failure::not_started)?;
             let notes = printed::notes(server.info(), log);
-            let summary = printed::summary(server.info(), &files, log);
+            let summary = if is_dev {
+                dev::warn_if_shadowed(server.info().http);
+                Some(dev::summary(server.info().http, &data))
+            } else {
+                printed::summary(server.info(), &files, log)
+            };
 
             let started =
                 Started::new(server.info().into(), server.controls().clone(), move |stop| async move {

@@ -2,7 +2,6 @@
 //!
 //! Targets appear in log lines, and users can filter by them with `--log-level`.
 
-pub(crate) const DEMO: &str = "meetpoint_cli::demo";
 pub(crate) const DEMO_FORWARD: &str = "meetpoint_cli::demo::forward";
 pub(crate) const INVITE: &str = "meetpoint_cli::operator::invite";
 pub(crate) const NODE: &str = "meetpoint_cli::node";

@@ -36,6 +36,7 @@ const SERVE: &[Row] = &[
     ("--cluster-network-type", "OPEN", "PRIVATE|PUBLIC|DYNAMIC"),
     ("--config", "/nonexistent/file", "No such file"),
     ("--data", "/dev/null/data", "Not a directory"),
+    ("--dev", "maybe", SWITCH),
     ("--drain-timeout", "forever", "from 0s to 24h"),
     ("--edge", "maybe", SWITCH),
     ("--external-ip", "two words", "expected an IP address"),

@@ -38,10 +38,10 @@ fn every_command_has_one_line_in_one_group() {
 }
 
 #[test]
-fn the_three_examples_parse() {
+fn the_examples_parse() {
     let page = output(&["--help"]);
     let examples = section(&page, "Examples");
-    assert_eq!(examples.len(), 3, "{page}");
+    assert_eq!(examples.len(), 4, "{page}");
     for example in examples {
         let (line, _purpose) = example.trim().split_once("  ").expect("two columns");
         output(&line.split(' ').skip(1).chain(["--help"]).collect::<Vec<_>>());

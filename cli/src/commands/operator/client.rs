@@ -329,7 +329,7 @@ fn read_token(flag: &str, file: &Path) -> Result<Token, Failure> {
     let text = read_secret(file).map_err(|error| {
         Failure::usage(format!(
             "failed to read {flag} {}: {error}; the server stores its tokens as `admin-token` \
-             and `viewer-token` in its data directory",
+             and `viewer-token` in its data directory, and `serve --dev` prints their paths",
             secret_file(file)
         ))
     })?;
