@@ -7,13 +7,30 @@ function labeled(selector, name) {
   return [...document.querySelectorAll(selector)].filter((row) => row.querySelector('.name')?.textContent === name);
 }
 
+/** Returns the status of each transfer with this label. */
+function statuses(label) {
+  const rows = [...document.querySelectorAll('.transfer')].filter((row) => row.firstChild.textContent === label);
+  return rows.map((row) => row.lastChild.textContent);
+}
+
 Object.assign(globalThis, {
   say(text) {
     document.getElementById('text').value = text;
     document.getElementById('send').click();
   },
 
+  /** Sends the first half of a file. The rest follows after `finishFile()`. */
   attachFile(name) {
+    const finished = new Promise((resolve) => (globalThis.finishFile = resolve));
+    File.prototype.stream = () => new ReadableStream({
+      start: (controller) => controller.enqueue(CONTENT.slice(0, CONTENT.length / 2)),
+      async pull(controller) {
+        await finished;
+        controller.enqueue(CONTENT.slice(CONTENT.length / 2));
+        controller.close();
+      },
+    });
+
     const transfer = new DataTransfer();
     transfer.items.add(new File([CONTENT], name));
 
@@ -29,6 +46,14 @@ Object.assign(globalThis, {
 
   showsMessage(name, text) {
     return labeled('.message', name).some((row) => row.querySelector('.bubble').textContent.startsWith(text));
+  },
+
+  showsNotice(text) {
+    return [...document.querySelectorAll('.notice')].some((notice) => notice.textContent.startsWith(text));
+  },
+
+  showsTransfer(label, status) {
+    return statuses(label).includes(status);
   },
 
   async offersFile(name, fileName) {

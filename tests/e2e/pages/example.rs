@@ -70,11 +70,19 @@ impl Visitor {
         let name = &self.name;
         self.page.until(&format!("showsDirectPath('{bot}') && showsDirectPath('{}')", other.name));
 
+        self.page.until(&format!("showsMessage('{bot}', 'Hello, {name}!')"));
         self.page.eval(&format!("say('{MARKUP}')"));
         other.page.until(&format!("showsMessage('{name}', '{MARKUP}')"));
         self.page.until(&format!("showsMessage('{bot}', 'I received “{MARKUP}”')"));
 
         self.page.eval(&format!("attachFile('{MARKUP}')"));
+        other.page.until("showsTransfer('Received', '49%')");
+        self.page.until(&format!("showsTransfer('To {}', '49%')", other.name));
+
+        self.page.eval("finishFile()");
+        for recipient in [other.name.as_str(), bot] {
+            self.page.until(&format!("showsTransfer('To {recipient}', '100%')"));
+        }
         other.page.until(&format!("offersFile('{name}', '{MARKUP}')"));
         self.page.until(&format!("offersFile('{bot}', '{MARKUP}')"));
 
@@ -106,18 +114,28 @@ fn chromium_firefox_and_rust_chat_directly_through_nats() {
     let bot_command = format!("exec {} crab", example.bot_command);
     let _bot = started(hosts[0].command("sh").args(["-c", &bot_command]), "crab is in the lobby");
 
+    let mut entries = fs::read_dir(example.directory.path()).expect("a directory").flatten();
+    let data = entries.next().expect("the example's data").path();
+    let start_node = |name: &str, token_file: &str, expected: &str| {
+        let mut node = hosts[0].command(meetpoint());
+        node.env("MEETPOINT_JOIN_TOKEN", fs::read_to_string(data.join(token_file)).expect("a token"));
+        node.args(["node", "--name", name, "--room", "lobby", "--rendezvous"]);
+        started(node.arg(format!("https://{}:8080", SERVER_ADDRS[0])), expected)
+    };
+
+    // This member accepts neither messages nor files. The report takes ten seconds, so send early.
+    let _silent = start_node("silent", "bot-token", "joined");
     let chromium = example.visit(Browser::Chromium, &hosts[1]);
+    chromium.page.until("showsNotice('silent is here')");
+    chromium.page.eval("say('hello')");
+
     let firefox = example.visit(Browser::Firefox, &hosts[2]);
     chromium.exchange_with(&firefox, "crab");
     firefox.exchange_with(&chromium, "crab");
+    chromium.page.until("showsNotice('silent may have missed') && showsTransfer('To silent', 'failed')");
 
     // The rules are in force: a node with neither a pass nor the bots' tag cannot enter the room.
-    let mut entries = fs::read_dir(example.directory.path()).expect("a directory").flatten();
-    let token_file = entries.next().expect("the example's data").path().join("meetpoint-data/join-token");
-    let mut stranger = hosts[0].command(meetpoint());
-    stranger.env("MEETPOINT_JOIN_TOKEN", fs::read_to_string(token_file).expect("a token"));
-    stranger.args(["node", "--name", "stranger", "--room", "lobby", "--rendezvous"]);
-    started(stranger.arg(format!("https://{}:8080", SERVER_ADDRS[0])), "access_denied");
+    start_node("stranger", "meetpoint-data/join-token", "access_denied");
 }
 
 #[test]

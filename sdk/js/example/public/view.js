@@ -1,7 +1,8 @@
 // @ts-check
 // The chat's user interface. Text from peers is only ever inserted as text, and never as markup.
 
-/** @import { RoomMember, Stream } from '/meetpoint/index.js' */
+/** @import { RoomMember } from '/meetpoint/index.js' */
+/** @import { Paths } from './paths.js' */
 /** @typedef {Pick<RoomMember, 'id' | 'name' | 'owner'>} Sender */
 
 /** Older entries are removed from the log, together with their files. */
@@ -61,11 +62,14 @@ export function showStatus(status) {
   Object.assign(byId('status'), { className: `badge ${status}`, textContent: status });
 }
 
-/** @param {{ member: RoomMember, stream?: Stream }[]} peers */
-export function showPeers(peers) {
-  const rows = peers.map(({ member, stream }) => {
-    const path = stream && !stream.closeReason ? stream.path : null;
-    const kind = path?.kind ?? 'connecting';
+/**
+ * @param {RoomMember[]} members
+ * @param {Paths} paths
+ */
+export function showPeers(members, paths) {
+  const rows = members.map((member) => {
+    const path = paths.get(member);
+    const kind = path?.kind ?? 'unknown';
     return element('li', 'peer',
       avatar(member),
       element('strong', 'name', nameOf(member)),
@@ -91,24 +95,67 @@ export function showMessage(sender, ...content) {
 }
 
 /**
+ * Adds a file to the log, possibly before its contents have arrived.
+ *
  * @param {Sender | null} sender
- * @param {File} file
+ * @param {{ name: string, size: number }} file
  */
-export function showFile(sender, file) {
-  // With this type, a file that contains HTML cannot run as a page of this origin.
-  const url = URL.createObjectURL(new Blob([file], { type: 'application/octet-stream' }));
-  const link = Object.assign(element('a', 'file', file.name), { href: url, download: file.name });
-  if (/\.(gif|jpe?g|png|webp)$/i.test(file.name)) link.prepend(Object.assign(new Image(), { src: url, alt: '' }));
+export function showFile(sender, { name, size }) {
+  const link = element('a', 'file', name);
+  const transfers = element('span', 'transfers');
+  const amount = size < 1e6 ? `${Math.ceil(size / 1e3)} kB` : `${(size / 1e6).toFixed(1)} MB`;
+  showMessage(sender, link, ` (${amount})`, transfers);
 
-  const size = file.size < 1e6 ? `${Math.ceil(file.size / 1e3)} kB` : `${(file.size / 1e6).toFixed(1)} MB`;
-  showMessage(sender, link, ` (${size})`);
+  return {
+    /**
+     * Turns the name into a download link.
+     *
+     * @param {Blob} contents
+     */
+    offer(contents) {
+      if (!link.isConnected) return;
+
+      // With this type, a file that contains HTML cannot run as a page of this origin.
+      const url = URL.createObjectURL(new Blob([contents], { type: 'application/octet-stream' }));
+      Object.assign(link, { href: url, download: name });
+      if (/\.(gif|jpe?g|png|webp)$/i.test(name)) link.prepend(Object.assign(new Image(), { src: url, alt: '' }));
+      scrollToEnd();
+    },
+
+    /**
+     * Runs a transfer, and shows its progress or its failure.
+     *
+     * @param {string} label
+     * @param {(onProgress: (percent: number) => void) => Promise<void>} transfer
+     */
+    async track(label, transfer) {
+      const bar = Object.assign(document.createElement('progress'), { max: 100, value: 0 });
+      const status = element('span', 'percent', '0%');
+      transfers.append(element('label', 'transfer', element('span', 'label', label), bar, status));
+      scrollToEnd();
+
+      try {
+        await transfer((percent) => {
+          bar.value = percent;
+          status.textContent = `${percent}%`;
+        });
+      } catch (error) {
+        status.textContent = 'failed';
+        showNotice(`Failed to transfer ${name}: ${error instanceof Error ? error.message : error}`);
+      }
+    },
+  };
+}
+
+function scrollToEnd() {
+  byId('log').scrollTop = byId('log').scrollHeight;
 }
 
 /** @param {HTMLElement} entry */
 function append(entry) {
   const log = byId('log');
   log.append(entry);
-  log.scrollTop = log.scrollHeight;
+  scrollToEnd();
 
   if (log.children.length > MAX_ENTRIES) {
     const [oldest] = log.children;
