@@ -26,6 +26,7 @@ use super::messages::spread::SpreadArgs;
 use super::pages::PagesArgs;
 use super::program::program;
 use super::reach::ReachArgs;
+use super::room_messages::RoomMessagesArgs;
 use super::sdk::SdkArgs;
 use super::servers::{Contestant, Kind};
 use super::services::{ServicesArgs, WorkerArgs};
@@ -78,6 +79,8 @@ pub enum Command {
     Hub(HubArgs),
     /// Measure the npm package in a browser and in Node.js. Needs root.
     Pages(PagesArgs),
+    /// Measure broadcasts in a room of native members or pages, and compare with a raw stream. Needs root.
+    RoomMessages(RoomMessagesArgs),
     /// Let two members with a slow route between them speak, with a third one near to both. Needs root.
     Detours(DetoursArgs),
     /// Let a cluster of many processes behind NATs form, and kill some of them. Needs root.

@@ -41,6 +41,7 @@ pub mod pages;
 pub mod priority;
 pub mod program;
 pub mod reach;
+pub mod room_messages;
 pub mod run;
 pub mod sdk;
 pub mod servers;

@@ -9,7 +9,7 @@ fn main() -> ExitCode {
     use meetpoint_bench::program::program;
     use meetpoint_bench::{
         blocks, connections, detours, forgetful, hub, ingress, joins, lines, logs, matrix, members, messages,
-        pages, reach, run, sdk, services, socket, upgrade,
+        pages, reach, room_messages, run, sdk, services, socket, upgrade,
     };
     use meetpoint_faults::{self as faults, kept};
 
@@ -31,6 +31,7 @@ fn main() -> ExitCode {
         Command::Lines(args) => lines::run(&args),
         Command::Hub(args) => hub::run(&args),
         Command::Pages(args) => pages::run(&args),
+        Command::RoomMessages(args) => room_messages::run(&args),
         Command::Kills(args) => messages::kills::run(&args),
         Command::Member(args) => messages::kills::member(&args),
         Command::Members(args) => members::run(&args),

@@ -1,6 +1,6 @@
 //! The npm package: its size, the startup and throughput of a page, and the throughput of Node.js.
 
-mod rig;
+pub(crate) mod rig;
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,6 +1,7 @@
 //! The lab of one round: a public server, and two sites behind port-restricted NATs.
 
 use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -22,7 +23,24 @@ use crate::program::program;
 const SCRIPT: &str = "tools/bench/src/pages/page.mjs";
 
 /// A browser keeps the processors busy for a while after it has loaded its first page.
-const SETTLE_TIME: Duration = Duration::from_secs(3);
+pub(crate) const SETTLE_TIME: Duration = Duration::from_secs(3);
+
+/// Starts a public server that admits pages, and keeps its files in the site's directory. Also
+/// returns the file with its certificate authority.
+pub(crate) fn start_server(
+    lab: &Lab,
+    site: &Site,
+    binary: Option<&Path>,
+) -> Result<(Server, String), HarnessError> {
+    let http = (SERVER_ADDRS[0], 8080).into();
+    let public = format!("--public={http}");
+    let [authority, identity] = site.certificate(&SERVER_ADDRS[0].to_string());
+    let flags = [&*public, "--tls-cert", &identity, "--tls-key", &identity, "--allow-origin", ORIGIN];
+
+    let command = lab.server().command(program(binary)?);
+    let server = Server { http, ..Server::start(command, &site.folder.path().join("data"), &flags) };
+    Ok((server, authority))
+}
 
 pub(super) struct Rig<'a> {
     pub(super) args: &'a PagesArgs,
@@ -41,13 +59,7 @@ impl<'a> Rig<'a> {
         let mut lab = Lab::new()?;
         let home = Site::new(&mut lab);
         let office = Site::new(&mut lab);
-
-        let http = (SERVER_ADDRS[0], 8080).into();
-        let public = format!("--public={http}");
-        let [authority, identity] = office.certificate(&SERVER_ADDRS[0].to_string());
-        let flags = [&*public, "--tls-cert", &identity, "--tls-key", &identity, "--allow-origin", ORIGIN];
-        let command = lab.server().command(program(args.meetpoint.as_deref())?);
-        let server = Server { http, ..Server::start(command, &office.folder.path().join("data"), &flags) };
+        let (server, authority) = start_server(&lab, &office, args.meetpoint.as_deref())?;
 
         Ok(Self { args, server, home, office, authority, round, lab })
     }
