@@ -19,6 +19,9 @@ use crate::small::{SmallMap, SmallSet};
 
 /// A full room, and as many members that may not come back.
 const MAX_MEMBERS: usize = 2 * MAX_ROOM_MEMBERS;
+/// How long to wait for members that the server has already reported to others as having left. They
+/// may have been cut off together with this node, and then return at about the same time.
+const SHARED_OUTAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bounds on a delay that the server orders.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -62,7 +65,8 @@ impl Room {
     }
 
     fn entered(&mut self, env: &mut Env, now: Instant, receipt: Option<&RoomReceipt>) {
-        if let Some(awaited) = receipt.and_then(|receipt| receipt.awaited.as_ref()) {
+        let awaited = receipt.and_then(|receipt| receipt.awaited.as_ref());
+        if let Some(awaited) = awaited {
             let gone: Vec<_> = self.missing.iter().copied().filter(|id| !awaited.contains(id)).collect();
             for id in gone {
                 self.missing.remove(&id);
@@ -70,8 +74,9 @@ impl Room {
             }
         }
 
+        let limit = if awaited.is_some() { SHARED_OUTAGE_TIMEOUT } else { ROOM_RETURN_TIMEOUT };
         let wait = receipt.map_or(Duration::MAX, |receipt| Duration::from_millis(receipt.wait_ms));
-        self.state = State::Inside((!self.missing.is_empty()).then(|| now + wait.min(ROOM_RETURN_TIMEOUT)));
+        self.state = State::Inside((!self.missing.is_empty()).then(|| now + wait.min(limit)));
         self.has_fresh_pass = false;
 
         if self.stay.is_none() {

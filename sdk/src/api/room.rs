@@ -123,8 +123,8 @@ impl RoomError {
 ///
 /// While the node is disconnected from the server, the list of members does not change. After
 /// reconnecting, the node enters the room again automatically. It does not if a moderator removed
-/// it or closed the room in the meantime. Members that were also disconnected have up to 40 seconds
-/// to return before they are reported as having left.
+/// it or closed the room in the meantime. Members that were also disconnected have five seconds to
+/// return before they are reported as having left, or 40 seconds if the server has just started.
 ///
 /// # Examples
 ///
