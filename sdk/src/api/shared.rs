@@ -13,6 +13,7 @@ use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, MembershipCertificate, NatBehavior, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, broadcast, mpsc, watch};
+use web_time::Instant;
 
 use super::connect_history::ConnectHistory;
 use super::event::{Classification, Event, Events, Peer};
@@ -53,6 +54,8 @@ struct State {
     /// allocated for the first subscriber.
     events: Option<OnceLock<broadcast::Sender<Event>>>,
     joined: Option<Event>,
+    /// When the node last reconnected to a server.
+    rejoined_at: Option<Instant>,
     /// The latest [`Event::Disconnected`], until the node has rejoined.
     disconnected: Option<Event>,
     /// The [`Event::TaskFailed`] that shut the node down, if any.
@@ -168,6 +171,7 @@ impl Shared {
         let state = State {
             events: Some(OnceLock::new()),
             joined: None,
+            rejoined_at: None,
             disconnected: None,
             task_failed: None,
             classification: None,
@@ -211,6 +215,7 @@ impl Shared {
         let mut state = self.state.lock();
         match &event {
             Event::Joined { .. } => {
+                state.rejoined_at = state.joined.is_some().then(Instant::now);
                 state.joined = Some(event.clone());
                 state.disconnected = None;
                 state.peers.clear();
@@ -260,6 +265,10 @@ impl Shared {
     pub(crate) fn set_server(&self, server: Option<OpenOptions>, is_home: bool) {
         self.state.lock().home = server.clone().filter(|_| is_home);
         self.server.send_replace(server);
+    }
+
+    pub(super) fn rejoined_at(&self) -> Option<Instant> {
+        self.state.lock().rejoined_at
     }
 
     pub(crate) fn home(&self) -> Option<OpenOptions> {

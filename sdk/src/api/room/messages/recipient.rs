@@ -39,7 +39,7 @@ pub(super) struct State {
     datagrams: BTreeMap<Arc<str>, Bytes>,
     pub(super) connection: Option<Connection>,
     /// The ID of the member's stay in the room, once it has responded.
-    pub(super) stay_id: Option<u64>,
+    stay_id: Option<u64>,
     absent_since: Option<Instant>,
     /// How often the member has returned after being absent.
     pub(super) returns: u64,

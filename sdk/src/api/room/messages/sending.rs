@@ -23,12 +23,16 @@ use crate::api::connection::Connection;
 use crate::api::dialer::Wait;
 use crate::api::lifetime::is_node_end;
 use crate::api::room::RoomMember;
+use crate::quic::close_reason::CloseReason;
 use crate::quic::datagrams::nudge;
 use crate::quic::{ConnectError as HandshakeError, ROOM_PROTOCOL};
 
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(3);
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Denials are ignored for this long after a reconnect, because `same-room` rules only apply once
+/// both nodes are back in the room.
+const RECOVERY_TIME: Duration = ROOM_RETURN_TIMEOUT.saturating_add(Duration::from_secs(5));
 /// How long a rejection is remembered. The rules may change, or the member may be upgraded.
 const REJECTION_LIFETIME: Duration = Duration::from_secs(10);
 /// How long a connection that is in use may be silent, in addition to four round trips.
@@ -138,6 +142,9 @@ impl Sending {
             if connection.close_reason().is_some_and(|error| is_departure(&error)) {
                 return MissedReason::MemberLeft;
             }
+            if self.messenger.leaving.is_cancelled() && connection.reason() == Some(CloseReason::PathLost) {
+                return MissedReason::SenderLeft;
+            }
             sleep(MIN_RETRY_DELAY).await;
         }
     }
@@ -157,7 +164,7 @@ impl Sending {
             tracing::debug!(member = %self.id, %error, "failed to connect for room messages");
 
             match error {
-                _ if self.recipient.state.lock().is_absent() => {}
+                _ if self.recipient.state.lock().is_absent() => denied_since = None,
                 ConnectError::Handshake(HandshakeError::ProtocolNotAccepted) => {
                     return Err(MissedReason::Unsupported);
                 }
@@ -167,11 +174,14 @@ impl Sending {
                 {
                     return Err(MissedReason::SenderLeft);
                 }
-                // After a server restart, `same-room` rules only apply once both nodes are back.
-                ConnectError::Refused(refusal) if refusal.code == Code::AccessDenied => {
-                    let has_connected = self.recipient.state.lock().stay_id.is_some();
-                    let limit = if has_connected { ROOM_RETURN_TIMEOUT } else { MAX_RETRY_DELAY };
-                    if denied_since.get_or_insert_with(Instant::now).elapsed() >= limit {
+                // The server hides the peers that no rule links to this node.
+                ConnectError::Refused(refusal)
+                    if matches!(refusal.code, Code::AccessDenied | Code::UnknownPeer) =>
+                {
+                    let rejoined_at = self.messenger.dialer.shared.rejoined_at();
+                    if rejoined_at.is_none_or(|at| at.elapsed() > RECOVERY_TIME)
+                        && denied_since.get_or_insert_with(Instant::now).elapsed() >= MAX_RETRY_DELAY
+                    {
                         return Err(MissedReason::AccessDenied);
                     }
                 }
