@@ -4,6 +4,7 @@ use futures_util::future::BoxFuture;
 use meetpoint_bindings::{Failure, Kind};
 use tokio_util::task::AbortOnDropHandle;
 
+mod channel;
 mod connection;
 mod halves;
 mod library;

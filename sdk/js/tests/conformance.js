@@ -2,6 +2,7 @@
 //
 // The server's default cluster must have no access rules, and must admit pages.
 
+import channels from "./suite/channels.js";
 import connections from "./suite/connections.js";
 import nodes from "./suite/nodes.js";
 import streams from "./suite/streams.js";
@@ -34,7 +35,7 @@ export async function run(meetpoint, { pass, filter = "", log, timeout = TEST_TI
   const context = { meetpoint, join, pass, alice, bob };
 
   const results = [];
-  for (const [name, test] of Object.entries({ ...streams, ...connections, ...nodes })) {
+  for (const [name, test] of Object.entries({ ...streams, ...connections, ...nodes, ...channels })) {
     if (!name.match(filter)) continue;
 
     const result = await attempt(timeout, async () => {

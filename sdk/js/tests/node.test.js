@@ -27,11 +27,13 @@ function scenario(backend, parameters, environment) {
 describe("the package", { concurrency: 3 }, () => {
   for (const backend of ["wasm", "native"]) {
     test(`${backend}: the conformance suite passes without leaks`, () => scenario(backend, ["conformance"]));
+    test(`${backend}: channels pass it too`, () => scenario(backend, ["channels"]));
     test(`${backend}: a panic in a call rejects all promises`, () => scenario(backend, ["panic", "panic"]));
     test(`${backend}: a panic in a task does too`, () => scenario(backend, ["panic", "panic_in_task"]));
   }
 
   test("abandoned objects are garbage collected", () => scenario("native", ["abandoned"]));
+  test("a channel keeps its room open until a removal", () => scenario("native", ["removal"]));
   test("a node leaves however its worker stops", () => scenario("native", ["workers"]));
   test("rootCertificates selects the trusted authorities", () => scenario("native", ["roots"]));
   test("importing loads nothing", () => scenario("", ["rendering"]));

@@ -33,14 +33,50 @@ function newIdentity() {
   return { key, cert };
 }
 
+async function runSuite(filter) {
+  const results = await run(meetpoint, { ...options, pass, filter, log: console.log });
+  equal(results.filter(({ error }) => error).map(({ name }) => name), []);
+}
+
+function untilCollected() {
+  return until(async () => {
+    globalThis.gc();
+    return (await library()).callSync("count_objects") === 1;
+  });
+}
+
 const scenarios = {
-  async conformance(filter) {
+  async conformance(filter = "^(?!channels)") {
     // Without the garbage collector's help, every object has to be released explicitly.
     FinalizationRegistry.prototype.register = () => {};
 
-    const results = await run(meetpoint, { ...options, pass, filter, log: console.log });
-    equal(results.filter(({ error }) => error).map(({ name }) => name), []);
+    await runSuite(filter);
     equal((await library()).callSync("count_objects"), 1);
+  },
+
+  /** Channels remain readable after leaving, so only the garbage collector can release them. */
+  async channels() {
+    await runSuite("^channels");
+    await untilCollected();
+  },
+
+  async removal() {
+    const name = nameOf("room");
+    const chat = await join("guest").then((node) => node.room(name)).then((room) => room.channel("chat"));
+    const room = await (await join("host")).room(name);
+    globalThis.gc();
+
+    const guest = await room.nextJoined();
+    await room.channel("chat").send(guest, "welcome");
+    equal((await chat.receive()).data, "welcome");
+
+    execFileSync(process.env.CLI, ["rooms", "remove", name, guest.name, "--reason", "spam"]);
+    const removed = { kind: "refused", code: "removed_from_room", detail: "spam" };
+    await fails(collect(chat), removed);
+    await fails(chat.broadcast("more"), removed);
+
+    // Nothing refers to the nodes, so they cannot be told to leave.
+    process.exit();
   },
 
   async abandoned() {
@@ -49,10 +85,7 @@ const scenarios = {
     nodes[0].events();
     await Promise.all(nodes.map((node) => node.leave()));
 
-    await until(async () => {
-      globalThis.gc();
-      return (await library()).callSync("count_objects") === 1;
-    });
+    await untilCollected();
   },
 
   async idle() {

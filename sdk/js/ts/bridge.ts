@@ -21,8 +21,13 @@ export interface Session {
   close?(): void;
 }
 
-/** Either JSON values or binary data. */
-type Input = unknown[] | Uint8Array;
+/** JSON values, binary data, or both. */
+type Input = unknown[] | Uint8Array | Arguments;
+
+interface Arguments {
+  values: unknown[];
+  data: Uint8Array;
+}
 
 interface Pending {
   resolve(value: unknown): void;
@@ -93,8 +98,8 @@ export class Bridge {
   }
 
   #start(call: number, handle: Handle, method: string, input: Input): Polled {
-    const json = Array.isArray(input) ? JSON.stringify(input) : "[]";
-    const data = Array.isArray(input) ? NO_DATA : input;
+    const { values, data } = toArguments(input);
+    const json = values.length > 0 ? JSON.stringify(values) : "[]";
 
     if (handle.released) throw this.#panic ?? handle.released();
     const polled = this.#enter((session) => session.start(call, handle.id, method, json, data));
@@ -213,6 +218,11 @@ export class Handle {
     this.#bridge.abandoned.unregister(this);
     this.#bridge.release(this.id);
   }
+}
+
+function toArguments(input: Input): Arguments {
+  if (Array.isArray(input)) return { values: input, data: NO_DATA };
+  return ArrayBuffer.isView(input) ? { values: [], data: input } : input;
 }
 
 function decode(polled: string | Uint8Array): unknown {

@@ -11,7 +11,7 @@ export function subscribe<T>(source: Handle, method: string, signal?: AbortSigna
 }
 
 /**
- * Calls `next` until it returns null, and calls `finish` when the iteration stops for any reason.
+ * Calls `next` until it returns null, and calls `finish` once when the iteration stops.
  *
  * Unlike with a generator, `return` takes effect before the first item and interrupts a wait.
  */
@@ -23,8 +23,10 @@ export function iterate<T>(
   const stopped = new AbortController();
   const stop = (): IteratorResult<T> => {
     signal?.removeEventListener("abort", stop);
-    stopped.abort();
-    finish?.();
+    if (!stopped.signal.aborted) {
+      stopped.abort();
+      finish?.();
+    }
     return { done: true, value: undefined };
   };
 

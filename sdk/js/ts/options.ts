@@ -1,6 +1,6 @@
 // The options of `join` and of the methods that wait.
 
-/** Data that can be sent. Use a `TextEncoder` for strings. */
+/** Binary data that can be sent. Only channels also accept strings. */
 export type Data = ArrayBuffer | ArrayBufferView;
 
 /** Data that has been received. */
@@ -29,6 +29,12 @@ export interface RoomOptions extends AbortOptions {
   metadata?: Record<string, string>;
 }
 
+/** Options for opening a channel. */
+export interface ChannelOptions {
+  /** If false, messages are sent as datagrams, which may be lost or reordered. Defaults to true. */
+  reliable?: boolean;
+}
+
 /** Returns a pass for a node ID. The signal is aborted when the node stops waiting for it. */
 export type FetchPass = (id: string, options: { signal: AbortSignal }) => string | Promise<string>;
 
@@ -43,7 +49,10 @@ export interface JoinOptions extends AbortOptions {
    * A call that fails or takes longer than 20 seconds is retried. The pass sets the node's name.
    */
   pass?: FetchPass;
-  /** The node's name, which is required unless you use a pass. */
+  /**
+   * The node's name, which is required with a join token or a cluster secret. A node without any
+   * credential, as with `meetpoint serve --dev`, gets a random name by default.
+   */
   name?: string;
   /** A join token. Every visitor can read a token in a page, so use a pass there. */
   joinToken?: string;

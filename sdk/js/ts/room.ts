@@ -1,9 +1,10 @@
 // Rooms, which notify their members when a node enters or leaves.
 
 import type { Handle } from "./bridge.js";
+import { Channel } from "./channel.js";
 import { MeetpointError, handled } from "./errors.js";
 import { subscribe } from "./iterate.js";
-import type { AbortOptions } from "./options.js";
+import type { AbortOptions, ChannelOptions } from "./options.js";
 import { Resource } from "./resource.js";
 import type { Scope } from "./scope.js";
 
@@ -34,21 +35,41 @@ export interface RoomEvent {
 export class Room extends Resource {
   readonly #handle: Handle;
   readonly #leave: () => void;
+  readonly #channels: Channel[] = [];
+  readonly #channelLoops = new Set<string>();
 
   /** @internal */
   constructor(handle: Handle, scope: Scope) {
     super();
     this.#handle = handle;
     this.#leave = scope.own(() => {
-      // Releasing the handle is not enough, because each loop also refers to the room.
+      // Releasing the handle is not enough, because each loop and channel refers to the room.
       void handled(handle.call("leave"));
       handle.release(() => new MeetpointError("node_ended", "this node has left the room"));
+      this.#channels.length = 0;
     });
   }
 
   /** The other current members, regardless of which events you have read. */
   get members(): RoomMember[] {
     return this.#handle.released ? [] : this.#handle.callSync("members");
+  }
+
+  /**
+   * Opens a channel for messages. Further calls with the same arguments return the same object.
+   *
+   * @example
+   * const chat = room.channel("chat");
+   * await chat.broadcast("hello");
+   * for await (const { from, data } of chat) console.log(from.name, data);
+   */
+  channel(name: string, { reliable = true }: ChannelOptions = {}): Channel {
+    const opened = this.#channels.find((channel) => channel.name === name && channel.reliable === reliable);
+    if (opened) return opened;
+
+    const channel = new Channel(this.#handle, name, reliable, this.#channelLoops);
+    this.#channels.push(channel);
+    return channel;
   }
 
   /** Waits for the next event. Returns null once the node has left the room. */
@@ -71,7 +92,7 @@ export class Room extends Resource {
     return subscribe(this.#handle, "events", signal);
   }
 
-  /** Leaves the room. */
+  /** Leaves the room. Queued messages are still delivered in the background. */
   leave(): void {
     this.#leave();
   }

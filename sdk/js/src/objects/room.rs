@@ -35,6 +35,11 @@ impl Object for Room {
                 "next_joined" => value(fields(&self.next_joined().await?)),
                 "next" => value(event_fields(self.next().await?)),
                 "events" => value(call.export(self.events())),
+                "channel" => {
+                    let channel =
+                        self.channel(call.argument(0, "channel")?, call.argument(1, "reliable")?)?;
+                    value(call.export(channel))
+                }
                 "leave" => {
                     self.leave();
                     value(())
@@ -61,7 +66,7 @@ fn event_fields((has_joined, member): (bool, RoomMember)) -> Value {
     json!({ "type": change, "member": fields(&member) })
 }
 
-fn fields(member: &RoomMember) -> Value {
+pub(super) fn fields(member: &RoomMember) -> Value {
     json!({
         "id": member.id.to_string(),
         "name": member.name,

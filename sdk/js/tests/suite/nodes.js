@@ -25,6 +25,10 @@ export default {
     await fails(join({ rootCertificates: [] }), { kind: "argument", message: /empty/ });
     await fails(join({ rootCertificates: "ca.pem" }), { kind: "start", message: /root.certificates/ });
     await fails(join({ joinToken: undefined }), { kind: "rejected", transient: false });
+
+    // Only a node without credentials gets a random name, with which it reaches the server.
+    await fails(join({ name: undefined }), { kind: "start", message: /name/ });
+    await fails(join(WITHOUT_TOKEN), { kind: "rejected" });
   },
 
   async "maxPeers is enforced and counted"({ join, bob }) {

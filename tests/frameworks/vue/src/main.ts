@@ -16,10 +16,13 @@ async function useOtherObjects(alice: Node, bob: Node): Promise<void> {
   await state.events.next();
   state.listener.close();
 
-  await bob.room(alice.name);
+  const inbox = reactive((await bob.room(alice.name)).channel("chat"));
   bob.protocol("game/1");
   const member = reactive(await state.room.nextJoined());
   const connection = reactive(await state.protocol.connect(member));
+
+  await reactive(state.room.channel("chat")).send(member, "hello");
+  await reactive(inbox.messages()).next();
 
   const halves = reactive(await connection.openBi());
   await halves.writable.close();
