@@ -52,21 +52,8 @@ async function reportMissedMessages() {
 async function watchRoom() {
   for await (const { type, member } of room) {
     view.showNotice(`${view.nameOf(member)} ${type === 'joined' ? 'is here' : 'left'}`);
-    if (type === 'joined') {
-      greet(member.id);
-      paths.watch(member);
-    }
+    if (type === 'joined') paths.watch(member);
   }
-}
-
-/**
- * Connects to a member by sending an empty datagram. From then on, the SDK keeps messages for that
- * member while it is briefly offline, for example because its phone is locked.
- *
- * @param {string} id
- */
-function greet(id) {
-  room.channel('chat', { reliable: false }).send(id, new Uint8Array()).catch(console.warn);
 }
 
 async function watchServer() {
