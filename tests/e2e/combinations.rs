@@ -5,7 +5,8 @@
 //! connection and a busy connection in the node network, and plays its events one after the other
 //! ([`play`]). The factors are the tables in [`deployments`], [`networks`] and [`events`], and the
 //! checks are in [`guarantees`]. The nodes are native processes, or run in a browser ([`pages`]).
-//! In addition, [`hub`] connects 200 peers to one node in each deployment.
+//! In addition, [`hub`] connects 200 peers to one node in each deployment, and [`messages`] checks
+//! the delivery of messages in a room.
 //!
 //! | variable | meaning |
 //! |---|---|
@@ -21,6 +22,7 @@ pub(crate) mod deployments;
 mod events;
 mod guarantees;
 mod hub;
+mod messages;
 mod networks;
 mod pace;
 mod pages;

@@ -71,6 +71,10 @@ impl Program {
         (has_succeeded, self.log_since(offset).trim().to_owned())
     }
 
+    pub(crate) fn id(&self) -> Option<u32> {
+        self.process.lock().as_ref().map(Process::id)
+    }
+
     pub(crate) fn signal(&self, signal: Signal) {
         if let Some(process) = &mut *self.process.lock()
             && process.wait(Duration::ZERO).is_err()

@@ -60,6 +60,10 @@ impl Record {
         self.violations.lock().clone()
     }
 
+    pub(crate) fn timeline(&self) -> String {
+        self.timeline.lock().clone()
+    }
+
     /// Keeps the logs, and returns the timeline and the end of each log.
     pub(crate) fn into_report(self) -> String {
         let directory = self.logs.keep();
