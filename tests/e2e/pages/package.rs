@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use meetpoint_lab::{Host, NatKind};
+use meetpoint_lab::{Host, NatKind, Process};
 use meetpoint_test_support::binary::{Server, meetpoint, send_signal};
 use meetpoint_test_support::browser::{Browser, ORIGIN, PAGE_TIMEOUT, Page, package, source_file};
 use meetpoint_test_support::command::succeeds;
@@ -15,6 +15,13 @@ use super::project::{TARBALL, expect_output, install_package, npm, start_node};
 use crate::lab::applications::write_files;
 
 const GUIDE: &str = include_str!("../../../docs/guides/javascript.md");
+
+const VITE: &str = "node_modules/.bin/vite";
+
+const JOIN: &str = "const node = await join({ server: 'http://localhost:8080' });";
+const JOIN_WITH_PASS: &str = "import { pass } from './pass.mjs';
+
+const node = await join({ server: 'http://localhost:8080', pass });";
 
 /// TypeScript has the oldest version that the guide promises. The lints use the newest one.
 const TOOLS: [&str; 4] = ["jose@6.3.1", "vite@8.4.6", "typescript@5.7.3", "@types/node@20.19.43"];
@@ -59,6 +66,44 @@ fn use_from_typescript(host: &Host, project: &Path) {
     assert!(program.wait(PAGE_TIMEOUT).expect("it exits after leaving").success());
 }
 
+/// Loads the page a second time in a frame, so that two nodes share one browser and its storage.
+fn expect_cursors(browser: Browser, host: &Host, port: u16) {
+    let page = Page::open(browser, Some(host), &format!("http://localhost:{port}/"), &[]);
+    page.eval("document.body.insertAdjacentHTML('beforeend', '<iframe src=/?second></iframe>')");
+
+    for (mover, viewer) in [("window", "frames[0]"), ("frames[0]", "window")] {
+        page.until(&format!(
+            "{mover}.dispatchEvent(new PointerEvent('pointermove', {{ clientX: 42 }}))
+                && {viewer}.document.querySelector('b').style.left === '42px'"
+        ));
+    }
+
+    page.eval("document.querySelector('iframe').remove()");
+    page.until("!document.querySelector('b')");
+}
+
+fn run_first_application(host: &Host, project: &Path) {
+    assert!(GUIDE.contains("$ meetpoint serve --dev\n"));
+    let mut command = host.command(meetpoint());
+    command.args(["serve", "--dev"]).env("TMPDIR", project.parent().expect("a directory"));
+    let mut server = Process::spawn("server", &mut command).expect("it starts");
+    expect_output(&mut server, "listening http");
+
+    let _site = start_node(host, project, &[VITE], "localhost:5173");
+    expect_cursors(Browser::Chromium, host, 5173);
+    expect_cursors(Browser::Firefox, host, 5173);
+
+    send_signal(server.id(), Signal::SIGINT);
+    assert!(server.wait(PAGE_TIMEOUT).expect("it exits").success());
+}
+
+/// Makes a change to a file that the guide describes.
+fn edit(file: &Path, old: &str, new: &str) {
+    let text = fs::read_to_string(file).expect("a file");
+    assert!(text.contains(old) && GUIDE.contains(new), "the guide does not replace {old} with {new}");
+    fs::write(file, text.replace(old, new)).expect("a file");
+}
+
 fn expect_response(browser: Browser, host: &Host, port: u16) {
     let page = Page::open(browser, Some(host), &format!("http://localhost:{port}/"), &[]);
     page.until("['HELLO', 'direct path'].every((text) => document.body.textContent.includes(text))");
@@ -81,20 +126,25 @@ fn the_tutorial_works_with_the_packed_tarball() {
     write_files(GUIDE, project);
 
     let host = &lab.node(NatKind::PortRestricted).expect("a host");
+    run_first_application(host, project);
+
     let _server = start_server(host, project);
     let mut bob = start_node(host, project, &["bob.mjs"], "bob is ready");
     let _site = start_node(host, project, &["site.mjs"], "localhost:8000");
     use_from_typescript(host, project);
 
+    edit(&project.join("cursors.mjs"), JOIN, JOIN_WITH_PASS);
+    expect_cursors(Browser::Chromium, host, 8000);
+
+    edit(&project.join("index.html"), "/cursors.mjs", "/shout.mjs");
     expect_response(Browser::Chromium, host, 8000);
     expect_response(Browser::Firefox, host, 8000);
 
-    let vite = "node_modules/.bin/vite";
-    let _development = start_node(host, project, &[vite], "localhost:5173");
+    let _development = start_node(host, project, &[VITE], "localhost:5173");
     expect_response(Browser::Chromium, host, 5173);
 
-    start_node(host, project, &[vite, "build"], "built in");
-    let _preview = start_node(host, project, &[vite, "preview"], "localhost:4173");
+    start_node(host, project, &[VITE, "build"], "built in");
+    let _preview = start_node(host, project, &[VITE, "preview"], "localhost:4173");
     expect_response(Browser::Chromium, host, 4173);
 
     expect_output(&mut bob, "alice connected");
