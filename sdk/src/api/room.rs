@@ -163,6 +163,8 @@ impl Room {
         let profile = Profile { metadata, ..Profile::default() };
         profile.check().map_err(RoomError::Metadata)?;
 
+        dialer.shared.messengers.wait_for_displaced(name).await;
+
         let roster = Arc::default();
         dialer.shared.room_mates.add(&roster);
         let (events, changed) = RoomEvents::new(Arc::clone(&roster));

@@ -1,6 +1,6 @@
 //! Messages between the members of a room.
 //!
-//! A node connects to a member when it first sends to it. That connection carries messages in one
+//! A node that has opened a channel connects to each member. That connection carries messages in one
 //! direction only, so it follows the direction of the access rules, and simultaneous connects need
 //! no tie-breaker. Each channel has its own stream and [`queue`] per member, so neither a frozen
 //! member nor an unread channel delays the others.
@@ -103,7 +103,7 @@ impl Messenger {
     }
 
     /// Follows a change in the room's membership.
-    pub(super) fn apply(&self, event: RoomEvent) {
+    pub(super) fn apply(self: &Arc<Self>, event: RoomEvent) {
         let mut recipients = self.recipients.lock();
 
         match event {
@@ -112,7 +112,10 @@ impl Messenger {
                 if let Some(recipient) = recipients.get(&member.id) {
                     recipient.set_present(Arc::clone(&member));
                 }
-                self.members.lock().insert(member.id, member);
+                self.members.lock().insert(member.id, Arc::clone(&member));
+                if self.connects_in_advance() {
+                    recipients.entry(member.id).or_insert_with(|| sending::start(self, &member));
+                }
             }
             RoomEvent::Left(RoomMember { id, .. }) => {
                 self.members.lock().remove(&id);
@@ -128,7 +131,7 @@ impl Messenger {
         self.changed.notify_waiters();
     }
 
-    fn open(&self, name: &str) -> Result<Arc<Mailbox>, MessageError> {
+    fn open(self: &Arc<Self>, name: &str) -> Result<Arc<Mailbox>, MessageError> {
         if name.is_empty() || name.len() > wire::MAX_NAME_BYTES {
             return Err(MessageError::Name(name.to_owned()));
         }
@@ -137,12 +140,26 @@ impl Messenger {
         if mailboxes.len() >= MAX_CHANNELS && !mailboxes.contains_key(name) {
             return Err(MessageError::TooManyChannels);
         }
+        let is_first = mailboxes.is_empty();
         let mailbox = mailboxes
             .entry(name.into())
             .or_insert_with_key(|name| Arc::new(Mailbox::new(Arc::clone(name), self.leaving.clone())));
+        let mailbox = Arc::clone(mailbox);
+        drop(mailboxes);
 
+        if is_first && self.connects_in_advance() {
+            // Any error is returned again by the first broadcast.
+            let _ = self.address(None);
+        }
         self.changed.notify_waiters();
-        Ok(Arc::clone(mailbox))
+        Ok(mailbox)
+    }
+
+    /// Messages can only be kept for a disconnected member if its stay is known, so the node does
+    /// not wait for the first message before it connects.
+    fn connects_in_advance(&self) -> bool {
+        let has_channels = !self.mailboxes.lock().is_empty();
+        has_channels && !self.leaving.is_cancelled() && self.members.lock().len() < MAX_BROADCAST_MEMBERS
     }
 
     /// Returns the recipients of a message to one member, or of a broadcast.

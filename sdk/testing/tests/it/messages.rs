@@ -126,6 +126,32 @@ async fn leaving_delivers_messages_that_still_need_a_connection() {
 }
 
 #[tokio::test]
+async fn entering_again_waits_for_the_messages_of_the_previous_stay() {
+    let server = TestServer::start().unwrap();
+    let [alice] = meet(&server, ["alice"]).await;
+    let node = server.node("bob").await.unwrap();
+
+    for text in ["one", "two", "three"] {
+        let bob = Member::enter(node.clone()).await;
+        bob.chat.broadcast(text).await.unwrap();
+    }
+    assert_eq!([alice.read().await, alice.read().await, alice.read().await], ["one", "two", "three"]);
+}
+
+#[tokio::test]
+async fn opening_a_channel_connects_to_the_members() {
+    let server = TestServer::start().unwrap();
+    let [alice, _bob] = meet(&server, ["alice", "bob"]).await;
+
+    soon(async {
+        while alice.node.explain("bob").contains("not tried to connect") {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_member_that_does_not_read_is_reported_and_blocks_nothing() {
     let server = TestServer::start().unwrap();
     let [alice, bob, carol] = meet(&server, ["alice", "bob", "carol"]).await;

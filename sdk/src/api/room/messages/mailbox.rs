@@ -96,7 +96,12 @@ impl Mailbox {
         let id = missed.member.id;
         let mut reported = self.reported.lock();
         if !reported.iter().any(|member| member.id == id) {
-            tracing::info!(channel = ?self.name, "{missed}");
+            // After leaving, the application is unlikely to read the report.
+            if self.closed.is_cancelled() {
+                tracing::warn!(channel = ?self.name, "{missed}");
+            } else {
+                tracing::info!(channel = ?self.name, "{missed}");
+            }
             push_bounded(&mut reported, Arc::clone(&missed.member));
         }
 

@@ -12,7 +12,7 @@ use meetpoint_io::time::timeout;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::access::MAX_ROOM_NAME_BYTES;
 use meetpoint_proto::delivery::Inbox;
-use meetpoint_proto::wire::MAX_ROOM_MEMBERS;
+use meetpoint_proto::wire::{MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE};
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tokio::io::{AsyncReadExt as _, BufReader};
@@ -55,6 +55,19 @@ impl Messengers {
         let mut all = self.all.lock();
         all.retain(|known| known.strong_count() > 0);
         all.push(Arc::downgrade(messenger));
+    }
+
+    /// Waits for the messages of the dropped rooms that entering `room` would displace.
+    pub(in crate::api::room) async fn wait_for_displaced(&self, room: &str) {
+        let mut all: Vec<_> = self.all.lock().iter().filter_map(Weak::upgrade).collect();
+        all.retain(|messenger| !messenger.left.is_cancelled());
+        let is_full = all.len() >= MAX_ROOMS_PER_NODE;
+
+        for messenger in all {
+            if messenger.leaving.is_cancelled() && (is_full || messenger.room == room) {
+                messenger.tasks.wait().await;
+            }
+        }
     }
 
     fn find(&self, room: &[u8]) -> Option<Arc<Messenger>> {

@@ -40,6 +40,7 @@ pub(super) struct State {
     pub(super) connection: Option<Connection>,
     /// The ID of the member's stay in the room, once it has responded.
     stay_id: Option<u64>,
+    created_at: Instant,
     absent_since: Option<Instant>,
     /// How often the member has returned after being absent.
     pub(super) returns: u64,
@@ -55,6 +56,7 @@ impl Recipient {
             datagrams: BTreeMap::new(),
             connection: None,
             stay_id: None,
+            created_at: Instant::now(),
             absent_since: None,
             returns: 0,
             failure: None,
@@ -148,7 +150,8 @@ impl State {
     }
 
     pub(super) fn needs_connection(&self) -> bool {
-        !self.is_absent() && (self.has_queued() || !self.datagrams.is_empty())
+        let is_new = self.stay_id.is_none() && self.created_at.elapsed() < DELIVERY_TIMEOUT;
+        !self.is_absent() && (is_new || self.has_queued() || !self.datagrams.is_empty())
     }
 
     /// Returns the index of a channel's queue.

@@ -149,7 +149,7 @@ impl Sending {
         }
     }
 
-    /// Waits until there is something to send, and then retries until it connects or is rejected.
+    /// Waits until a connection is needed, and then retries until it connects or is rejected.
     async fn connect(&self) -> Result<Connection, MissedReason> {
         let mut delay = MIN_RETRY_DELAY;
         let mut denied_since = None;
