@@ -119,12 +119,11 @@ impl Messenger {
             }
             RoomEvent::Left(RoomMember { id, .. }) => {
                 self.members.lock().remove(&id);
-                if let Some(recipient) = recipients.get(&id) {
-                    let absent = recipients.values().filter(|other| other.state.lock().is_absent()).count();
-                    if absent >= MAX_ABSENT_RECIPIENTS || !recipient.set_absent() {
-                        recipient.removed.cancel();
-                        recipients.remove(&id);
-                    }
+                let cannot_return = recipients.get(&id).is_some_and(|recipient| !recipient.set_absent());
+
+                let dropped = if cannot_return { Some(id) } else { excess_absent(&recipients) };
+                if let Some(recipient) = dropped.and_then(|id| recipients.remove(&id)) {
+                    recipient.removed.cancel();
                 }
             }
         }
@@ -188,7 +187,8 @@ impl Messenger {
             recipients.entry(member.id).or_insert_with(|| sending::start(self, member));
         }
 
-        let recipient = id.and_then(|id| recipients.get(&id)).cloned();
+        let recipient = id.and_then(|id| recipients.get(&id));
+        let recipient = recipient.filter(|recipient| recipient.state.lock().keeps_messages()).cloned();
         Ok(vec![recipient.ok_or_else(|| MessageError::NotMember(to.clone()))?])
     }
 
@@ -216,6 +216,19 @@ impl fmt::Debug for Messenger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Messenger").field("room", &self.room).finish_non_exhaustive()
     }
+}
+
+/// Selects the absent member that is least likely to return, if there are too many.
+fn excess_absent(recipients: &BTreeMap<NodeId, Arc<Recipient>>) -> Option<NodeId> {
+    let absent = recipients.iter().filter_map(|(id, recipient)| {
+        let state = recipient.state.lock();
+        Some((state.keeps_messages(), state.absent_since?, *id))
+    });
+
+    if absent.clone().count() <= MAX_ABSENT_RECIPIENTS {
+        return None;
+    }
+    absent.min().map(|(.., id)| id)
 }
 
 /// Waits until `check` returns a value, and calls it again whenever `changed` notifies its waiters.

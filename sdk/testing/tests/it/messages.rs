@@ -93,6 +93,28 @@ async fn nothing_is_lost_or_repeated_when_either_side_reconnects() {
 }
 
 #[tokio::test]
+async fn an_outage_before_the_first_connection_is_reported() {
+    let server = TestServer::start_with(&Options::default().relay_only(true)).unwrap();
+    let [mut alice] = meet(&server, ["alice"]).await;
+    let node = server.node("bob").await.unwrap();
+    let room = node.room("lobby").await.unwrap();
+    server.disconnect("bob").unwrap();
+
+    for _joined_and_left in 0..2 {
+        soon(alice.room.next()).await.unwrap();
+    }
+    alice.chat.broadcast("during").await.unwrap();
+    server.reconnect("bob").unwrap();
+    alice.sees(1).await;
+    alice.chat.broadcast("after").await.unwrap();
+
+    // If the connection was faster than the outage, the message is delivered instead.
+    let bob = Member { chat: room.channel("chat").unwrap(), room, node };
+    let expected = (bob.read().await != "during").then_some(1);
+    assert_eq!(alice.chat.missed().now_or_never().flatten().map(|missed| missed.count), expected);
+}
+
+#[tokio::test]
 async fn a_member_that_enters_again_gets_no_history() {
     let server = TestServer::start().unwrap();
     let [mut alice, bob] = meet(&server, ["alice", "bob"]).await;

@@ -2,7 +2,8 @@
 //!
 //! The server reports a member as having left as soon as it disconnects. Such a member is
 //! *absent*: it may have been removed, so nothing is sent to it, but its messages are kept in case
-//! it returns.
+//! it returns. That requires knowing its stay, because a member that enters anew must not receive
+//! older messages. If the stay is unknown, broadcasts are only counted, and reported on its return.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,8 +41,8 @@ pub(super) struct State {
     pub(super) connection: Option<Connection>,
     /// The ID of the member's stay in the room, once it has responded.
     stay_id: Option<u64>,
-    created_at: Instant,
-    absent_since: Option<Instant>,
+    present_since: Instant,
+    pub(super) absent_since: Option<Instant>,
     /// How often the member has returned after being absent.
     pub(super) returns: u64,
     /// Why new messages are rejected.
@@ -56,7 +57,7 @@ impl Recipient {
             datagrams: BTreeMap::new(),
             connection: None,
             stay_id: None,
-            created_at: Instant::now(),
+            present_since: Instant::now(),
             absent_since: None,
             returns: 0,
             failure: None,
@@ -94,6 +95,11 @@ impl Recipient {
                 state.queues.push((Arc::clone(mailbox), Queue::new(messenger.new_id(), now)));
                 state.queues.len() - 1
             });
+
+            if !state.keeps_messages() {
+                state.queue(index).skipped += 1;
+                return Ok(());
+            }
             state.queue(index).push(now, data.clone()).map_err(|reason| state.missed(1, reason))
         })
     }
@@ -123,9 +129,8 @@ impl Recipient {
             if state.absent_since.take().is_some() {
                 state.returns += 1;
                 state.failure = None;
-                for (_, queue) in &mut state.queues {
-                    queue.on_return(Instant::now());
-                }
+                state.present_since = Instant::now();
+                state.report_each(MissedReason::MemberLeft, |queue| queue.on_return(Instant::now()));
             }
         });
     }
@@ -135,7 +140,10 @@ impl Recipient {
         self.update(|state| {
             state.absent_since = Some(Instant::now());
             state.datagrams.clear();
-            state.stay_id.is_some() && state.failure.is_none()
+            if !state.keeps_messages() {
+                state.report_each(MissedReason::MemberLeft, Queue::abandon);
+            }
+            state.failure.is_none()
         })
     }
 }
@@ -145,12 +153,16 @@ impl State {
         self.absent_since.is_some()
     }
 
+    pub(super) fn keeps_messages(&self) -> bool {
+        !self.is_absent() || self.stay_id.is_some()
+    }
+
     pub(super) fn has_queued(&self) -> bool {
         self.queues.iter().any(|(_, queue)| !queue.is_empty())
     }
 
     pub(super) fn needs_connection(&self) -> bool {
-        let is_new = self.stay_id.is_none() && self.created_at.elapsed() < DELIVERY_TIMEOUT;
+        let is_new = self.stay_id.is_none() && self.present_since.elapsed() < DELIVERY_TIMEOUT;
         !self.is_absent() && (is_new || self.has_queued() || !self.datagrams.is_empty())
     }
 
@@ -176,12 +188,8 @@ impl State {
     }
 
     pub(super) fn set_stay(&mut self, stay_id: u64) {
-        if self.stay_id.replace(stay_id) == Some(stay_id) {
-            return;
-        }
-        for index in 0..self.queues.len() {
-            let count = self.queue(index).on_new_stay();
-            self.report(index, count, MissedReason::MemberLeft);
+        if self.stay_id.replace(stay_id) != Some(stay_id) {
+            self.report_each(MissedReason::MemberLeft, Queue::on_new_stay);
         }
     }
 
@@ -210,16 +218,20 @@ impl State {
     pub(super) fn fail(&mut self, reason: MissedReason) {
         self.failure = Some(reason);
         self.disconnect();
-
-        for index in 0..self.queues.len() {
-            let count = self.queue(index).abandon();
-            self.report(index, count, reason);
-        }
+        self.report_each(reason, Queue::abandon);
     }
 
     pub(super) fn report(&self, index: usize, count: usize, reason: MissedReason) {
         if count > 0 {
             self.queues[index].0.report(self.missed(count, reason));
+        }
+    }
+
+    /// Reports the messages that `abandon` gives up in each queue.
+    fn report_each(&mut self, reason: MissedReason, abandon: impl Fn(&mut Queue) -> usize) {
+        for index in 0..self.queues.len() {
+            let count = abandon(self.queue(index));
+            self.report(index, count, reason);
         }
     }
 
