@@ -272,9 +272,9 @@ pub(crate) struct NodeArgs {
     pub(crate) ping_interval: Duration,
     /// Echo back any data that peers send on a stream.
     ///
-    /// Peers can dial the service `echo`, or open a bidirectional stream on a connection. The
-    /// node buffers up to 64 MiB that peers have not read back. Beyond that, it disconnects a peer
-    /// that reads nothing for 10 seconds.
+    /// Peers can dial the service `echo`, or open a bidirectional stream on a connection. For each
+    /// of the two, the node buffers up to 64 MiB that peers have not read back. Beyond that, a
+    /// dialed stream waits, and a connection is closed if the peer reads nothing for 10 seconds.
     #[arg(long, env = "MEETPOINT_ECHO")]
     pub(crate) echo: bool,
     /// Print events as JSON, one object per line.

@@ -1,7 +1,8 @@
 //! Implements `meetpoint node --echo`, which sends the data of each stream back as it arrives.
 //!
 //! Simple clients write everything before they read. The node buffers their data up to a limit.
-//! Beyond it, both sides would wait forever, so the node closes the connection with an explanation.
+//! Beyond it, a dialed stream applies backpressure, as TCP does. On other streams, the node closes
+//! the connection with an explanation, so that such a client does not wait forever.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,7 +17,7 @@ use tokio::task::JoinSet;
 use crate::exit::Failure;
 use crate::log::target;
 
-/// The memory for data that peers have not read back yet, shared by all streams.
+/// The memory for data that peers have not read back yet, shared by all streams of one kind.
 const BUFFER_BYTES: usize = 64 << 20;
 /// The size of one read. Each stream may hold one chunk even if others have filled the buffer.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -28,6 +29,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 const INCOMPLETE: u32 = 1;
 
 static BUFFER: Semaphore = Semaphore::const_new(BUFFER_BYTES);
+/// This is separate, because dialed streams may hold it indefinitely.
+static DIALED_BUFFER: Semaphore = Semaphore::const_new(BUFFER_BYTES);
 
 /// Echoes the bidirectional streams of a connection, until it closes.
 pub(super) async fn serve_connection(connection: Connection) {
@@ -35,7 +38,7 @@ pub(super) async fn serve_connection(connection: Connection) {
     while let Ok((mut send, mut recv)) = connection.accept_bi().await {
         let connection = connection.clone();
         serving.spawn(async move {
-            if let Err(error) = echo(&mut recv, &mut send, &BUFFER).await {
+            if let Err(error) = echo(&mut recv, &mut send, &BUFFER, STALL_TIMEOUT).await {
                 close_if_stalled(&connection, &error);
                 // Dropping the stream would finish it, and the echo would appear to be complete.
                 let _ = send.reset(INCOMPLETE.into());
@@ -51,11 +54,7 @@ pub(super) async fn serve_listener(listener: Listener) -> Result<(), Failure> {
     let mut serving = JoinSet::new();
     while let Ok((stream, _peer)) = listener.accept().await {
         let (mut reader, mut writer) = stream.into_split();
-        serving.spawn(async move {
-            if let Err(error) = echo(&mut reader, &mut writer, &BUFFER).await {
-                close_if_stalled(writer.connection(), &error);
-            }
-        });
+        serving.spawn(async move { echo(&mut reader, &mut writer, &DIALED_BUFFER, Duration::MAX).await });
 
         while serving.try_join_next().is_some() {}
     }
@@ -80,6 +79,7 @@ async fn echo(
     reader: &mut (impl AsyncRead + Unpin),
     writer: &mut (impl AsyncWrite + Unpin),
     buffer: &Semaphore,
+    stall_timeout: Duration,
 ) -> Result<(), EchoError> {
     let mut queue = VecDeque::<Chunk<'_>>::new();
     let mut incoming = vec![0; CHUNK_BYTES];
@@ -105,7 +105,7 @@ async fn echo(
                 let permit = buffer.try_acquire_many((len + CHUNK_OVERHEAD_BYTES) as u32).ok();
                 queue.push_back(Chunk { data: Bytes::copy_from_slice(&incoming[..len]), permit });
             }
-            () = tokio::time::sleep(STALL_TIMEOUT), if is_full => return Err(EchoError::Stalled),
+            () = tokio::time::sleep(stall_timeout), if is_full => return Err(EchoError::Stalled),
         }
     }
 

@@ -60,12 +60,16 @@ async fn an_aborted_stream_does_not_look_complete() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_never_reads_gets_an_explanation() {
     with_bob(async |node| {
-        let mut stream = node.dial_when_present("bob", "echo").await.unwrap();
-        let error = io::copy(&mut io::repeat(0), &mut stream).await.unwrap_err();
+        let connection = node.connect_when_present("bob").await.unwrap();
+        let (mut send, _recv) = connection.open_bi().await.unwrap();
+        io::copy(&mut io::repeat(0), &mut send).await.unwrap_err();
+        let error = connection.closed().await;
         assert!(error.to_string().contains("read the response while you write"), "{error}");
 
         // This only succeeds if the buffer has been released.
-        write_then_read(node.dial("bob", "echo").await.unwrap()).await;
+        let connection = node.connect("bob").await.unwrap();
+        let (send, recv) = connection.open_bi().await.unwrap();
+        write_then_read(io::join(recv, send)).await;
     })
     .await;
 }
