@@ -127,7 +127,9 @@ impl Handshake {
         }
         if pinned_key.is_some_and(|pinned_key| pinned_key != cluster_key) {
             let detail = "the server's cluster key does not match the pinned key";
-            return Err(Refusal::new(Code::BadSignature).detail(detail));
+            let hint = "the server has another cluster key than when this node joined; restore the \
+                        server's data, or restart the node if the cluster was recreated on purpose";
+            return Err(Refusal { hint: hint.to_owned(), ..Refusal::new(Code::BadSignature).detail(detail) });
         }
         if env.is_page && revision < TAKES_PAGES {
             let hint = "the server is too old to support web pages; upgrade the server".to_owned();
