@@ -142,6 +142,7 @@ impl ServeArgs {
             foreign_clusters: self.access.foreign_clusters,
             foreign_network_type: ClusterNetwork::Dynamic,
             simulates_public_seed: false,
+            development_key: None,
             admin_token,
             viewer_token,
             tls: self.tls.tls_cert.zip(self.tls.tls_key).map(|(cert, key)| TlsFiles { cert, key }),

@@ -33,6 +33,7 @@ pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat
         // The signal handlers are installed by now, so Ctrl-C cannot leave the directory behind.
         if args.dev {
             config.data = scratch.insert(Scratch::new("dev")?).path().join("data");
+            config.development_key = Some(dev::cluster_key()?);
         }
 
         let started = start(config.clone(), log, args.dev).await?;

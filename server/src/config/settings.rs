@@ -6,6 +6,7 @@ use std::num::NonZeroU8;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ed25519_dalek::SigningKey;
 use meetpoint_broker::OriginPattern;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterNetwork, ClusterSecret, JoinToken, NetworkType, SeedAddr};
@@ -83,6 +84,9 @@ pub struct ServeConfig {
     /// in public clusters, so a test server needs this to relay on loopback. No flag sets it.
     #[doc(hidden)]
     pub simulates_public_seed: bool,
+    /// Only set by `--dev`, which recreates the cluster `default` with this key at each start.
+    #[doc(hidden)]
+    pub development_key: Option<SigningKey>,
     /// The admin token given.
     pub admin_token: Option<GivenToken>,
     /// The viewer token given.

@@ -139,7 +139,7 @@ impl Server {
         let tasks = ServerTasks::default();
         let (store, writer_ended) = Store::open(&data.file(files::REGISTRY), &tasks.core, replicas).await?;
         let started = UnixMs::now();
-        let cluster = establish(&store, started, &decision).await?;
+        let cluster = establish(&config, &store, started, &decision).await?;
         note_start(&store, started, &config, &decision, cluster.effective).await?;
         let (handle, requests) = broker_channel::channel();
         let context = service_context(&config, &sockets, &data, &handle, &raft_group);

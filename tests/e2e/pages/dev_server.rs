@@ -20,7 +20,7 @@ fn the_printed_program_runs(mut lab: Lab, browser: Browser) {
     let project = directory.path();
 
     let mut command = host.command(meetpoint());
-    command.args(["serve", "--dev"]).env("TMPDIR", project);
+    command.args(["serve", "--dev"]).env("TMPDIR", project).env("XDG_CONFIG_HOME", project);
     let mut server = Process::spawn("server", &mut command).expect("it starts");
 
     fs::write(project.join("hello.mjs"), printed_program(&mut server)).expect("a file");

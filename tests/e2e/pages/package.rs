@@ -85,7 +85,8 @@ fn expect_cursors(browser: Browser, host: &Host, port: u16) {
 fn run_first_application(host: &Host, project: &Path) {
     assert!(GUIDE.contains("$ meetpoint serve --dev\n"));
     let mut command = host.command(meetpoint());
-    command.args(["serve", "--dev"]).env("TMPDIR", project.parent().expect("a directory"));
+    let home = project.parent().expect("a directory");
+    command.args(["serve", "--dev"]).env("TMPDIR", home).env("XDG_CONFIG_HOME", home);
     let mut server = Process::spawn("server", &mut command).expect("it starts");
     expect_output(&mut server, "listening http");
 

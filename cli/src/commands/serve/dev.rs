@@ -3,17 +3,23 @@
 //! The server admits nodes without credentials, so other machines must not be able to reach it. It
 //! needs no relay settings, because a private cluster connects pages via the member relay.
 
+use std::error::Error;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::time::Duration;
 
+use ed25519_dalek::SigningKey;
+use meetpoint::NodeKey;
 use meetpoint_proto::{ClusterNetwork, shell};
 use meetpoint_server::{Origin, ServeArgs, Setting};
+use sha2::{Digest as _, Sha256};
 
 use crate::exit::Failure;
+use crate::os::config_dir;
 
 const DEFAULT_HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
+const KEY_FILE: &str = "dev-server.key";
 /// These patterns also match `127.0.0.1` and `[::1]`.
 const LOCAL_ORIGINS: [&str; 2] = ["http://localhost:*", "https://localhost:*"];
 
@@ -60,6 +66,17 @@ pub(super) fn apply(args: &mut ServeArgs, settings: &[Setting]) -> Result<(), Fa
     Ok(())
 }
 
+/// Returns the same key at each start, because running nodes reject a cluster with another key.
+///
+/// It cannot be a constant, because anyone could then sign certificates that those nodes accept.
+pub(super) fn cluster_key() -> Result<SigningKey, Failure> {
+    let secret = stored_secret().or_else(|error| {
+        tracing::warn!(%error, "failed to keep {KEY_FILE}; restart your nodes whenever you restart this server");
+        NodeKey::ephemeral().map_err(Failure::failed)
+    })?;
+    Ok(SigningKey::from_bytes(&Sha256::digest(secret.to_pem()).into()))
+}
+
 /// Warns if `localhost` can lead to another program, because most clients try `::1` first.
 pub(super) fn warn_if_shadowed(http: SocketAddr) {
     let ipv6 = SocketAddr::from((Ipv6Addr::LOCALHOST, http.port()));
@@ -102,6 +119,13 @@ To run an operator command:
 To sign in to the dashboard at {url}/, use the token in:
   {viewer_token}"#
     )
+}
+
+fn stored_secret() -> Result<NodeKey, Box<dyn Error>> {
+    let directory = config_dir::folder().ok_or("there is no home directory")?;
+    config_dir::create(&directory)?;
+
+    Ok(NodeKey::load_or_create(&directory.join(KEY_FILE))?)
 }
 
 fn check(setting: &Setting, args: &ServeArgs) -> Result<(), Failure> {

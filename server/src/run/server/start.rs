@@ -133,6 +133,7 @@ async fn stored_kind(config: &ServeConfig) -> Result<Option<ClusterNetwork>, Sta
 
 /// Registers the cluster `default` and the seeds of the flags.
 pub(super) async fn establish(
+    config: &ServeConfig,
     store: &Store,
     now: UnixMs,
     decision: &NetworkDecision,
@@ -140,7 +141,12 @@ pub(super) async fn establish(
     let (kind, verdict) = (decision.kind, &decision.verdict);
     let name = DEFAULT_CLUSTER.parse().map_err(|_| ServiceError::UnknownCluster)?;
     let seeds = verdict.seeds.clone();
-    let established = service::establish_cluster(store, now, name, kind, random::bytes()?, seeds).await;
+    let key = match &config.development_key {
+        Some(key) => key.to_bytes(),
+        None => random::bytes()?,
+    };
+
+    let established = service::establish_cluster(store, now, name, kind, key, seeds).await;
     service::establish_others(store, now, &verdict.seeds).await?;
     established.map_err(|error| match error {
         ServiceError::ClusterRule(code) => {

@@ -29,7 +29,7 @@ impl DevServer {
 
     fn start_in(home: TempDir, flags: &[&str]) -> Self {
         let mut command = serve(home.path());
-        command.arg("--http=127.0.0.1:0").args(flags);
+        command.env("MEETPOINT_HTTP", "127.0.0.1:0").args(flags);
         let mut process = Process::spawn("server", &mut command).expect("it starts");
 
         let mut printed = Vec::new();
@@ -67,6 +67,7 @@ impl DevServer {
 fn isolated(home: &Path) -> Command {
     let mut command = meetpoint();
     command.env_clear().env("HOME", home).env("TMPDIR", home).current_dir(home);
+    command.env("XDG_CONFIG_HOME", home.join("config"));
     command
 }
 
@@ -76,8 +77,10 @@ fn serve(home: &Path) -> Command {
     command
 }
 
+/// Ignores the configuration directory, in which the server keeps its key.
 fn count_entries(directory: &Path) -> usize {
-    fs::read_dir(directory).expect("a directory").count()
+    let entries = fs::read_dir(directory).expect("a directory").flatten();
+    entries.filter(|entry| entry.file_name() != "config").count()
 }
 
 #[track_caller]
@@ -178,6 +181,23 @@ fn the_printed_commands_join_and_manage_a_room() {
 
     succeeds(&mut server.command("rooms list", "rooms remove lobby bob"));
     assert_eq!(bob.wait(STEP_TIMEOUT).unwrap().code(), Some(3));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_nodes_return_to_their_room_after_a_restart() {
+    // No other test uses this address, so the port is still free for the second start.
+    let mut server = DevServer::start_in(TempDir::new().unwrap(), &["--http=127.0.0.88:0"]);
+    let _bob = server.bob();
+
+    send_signal(server.process.id(), Signal::SIGINT);
+    server.process.wait(STEP_TIMEOUT).unwrap();
+    assert!(!server.process.output().stderr.concat().contains("--public"));
+    let server = DevServer::start_in(server.home, &[&server.url.replace("http://", "--http=")]);
+
+    let alice = Node::builder(server.url.as_str()).port_mapping(false).name("alice").start().await.unwrap();
+    let mut room = alice.room("lobby").await.unwrap();
+    let member = tokio::time::timeout(STEP_TIMEOUT, room.next_joined()).await.unwrap().unwrap();
+    alice.dial(&member, "echo").await.unwrap();
 }
 
 #[test]
