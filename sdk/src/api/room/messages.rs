@@ -20,7 +20,7 @@ mod recipient;
 mod sending;
 mod wire;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -32,6 +32,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use web_time::Instant;
 
 use super::{RoomEvent, RoomMember};
 use crate::api::dialer::Dialer;
@@ -60,6 +61,8 @@ pub(super) struct Messenger {
     /// Notified when `members` or `mailboxes` changes.
     changed: Notify,
     recipients: Mutex<BTreeMap<NodeId, Arc<Recipient>>>,
+    /// The members that left before the first channel was opened. They may only be disconnected.
+    early_departures: Mutex<VecDeque<(Instant, Arc<RoomMember>)>>,
     senders: receiving::Senders,
     next_id: AtomicU64,
     /// Canceled when the node starts to leave the room. Queued messages are still delivered.
@@ -83,6 +86,7 @@ impl Messenger {
             mailboxes: Mutex::default(),
             changed: Notify::new(),
             recipients: Mutex::default(),
+            early_departures: Mutex::default(),
             senders: receiving::Senders::default(),
             next_id: AtomicU64::new(stay_id),
             leaving: dialer.connections.ending.child_token(),
@@ -109,6 +113,7 @@ impl Messenger {
         match event {
             RoomEvent::Joined(member) => {
                 let member = Arc::new(member);
+                self.early_departures.lock().retain(|(_, departed)| departed.id != member.id);
                 if let Some(recipient) = recipients.get(&member.id) {
                     recipient.set_present(Arc::clone(&member));
                 }
@@ -116,6 +121,13 @@ impl Messenger {
                 if self.connects_in_advance() {
                     recipients.entry(member.id).or_insert_with(|| sending::start(self, &member));
                 }
+            }
+            RoomEvent::Left(member) if self.mailboxes.lock().is_empty() => {
+                self.members.lock().remove(&member.id);
+
+                let mut departures = self.early_departures.lock();
+                departures.truncate(MAX_ABSENT_RECIPIENTS - 1);
+                departures.push_front((Instant::now(), Arc::new(member)));
             }
             RoomEvent::Left(RoomMember { id, .. }) => {
                 self.members.lock().remove(&id);
@@ -135,6 +147,7 @@ impl Messenger {
             return Err(MessageError::Name(name.to_owned()));
         }
 
+        let mut recipients = self.recipients.lock();
         let mut mailboxes = self.mailboxes.lock();
         if mailboxes.len() >= MAX_CHANNELS && !mailboxes.contains_key(name) {
             return Err(MessageError::TooManyChannels);
@@ -147,8 +160,14 @@ impl Messenger {
         drop(mailboxes);
 
         if is_first && self.connects_in_advance() {
-            // Any error is returned again by the first broadcast.
-            let _ = self.address(None);
+            for member in self.members.lock().values() {
+                recipients.insert(member.id, sending::start(self, member));
+            }
+            for (left_at, member) in self.early_departures.lock().drain(..) {
+                if left_at.elapsed() < queue::DELIVERY_TIMEOUT {
+                    recipients.entry(member.id).or_insert_with(|| sending::start(self, &member)).set_absent();
+                }
+            }
         }
         self.changed.notify_waiters();
         Ok(mailbox)

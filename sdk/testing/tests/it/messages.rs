@@ -95,23 +95,24 @@ async fn nothing_is_lost_or_repeated_when_either_side_reconnects() {
 #[tokio::test]
 async fn an_outage_before_the_first_connection_is_reported() {
     let server = TestServer::start_with(&Options::default().relay_only(true)).unwrap();
-    let [mut alice] = meet(&server, ["alice"]).await;
-    let node = server.node("bob").await.unwrap();
-    let room = node.room("lobby").await.unwrap();
+    let [bob] = meet(&server, ["bob"]).await;
+    let node = server.node("alice").await.unwrap();
+    let mut room = node.room("lobby").await.unwrap();
+
     server.disconnect("bob").unwrap();
-
-    for _joined_and_left in 0..2 {
-        soon(alice.room.next()).await.unwrap();
+    while !room.members().is_empty() {
+        soon(room.next()).await.unwrap();
     }
-    alice.chat.broadcast("during").await.unwrap();
-    server.reconnect("bob").unwrap();
-    alice.sees(1).await;
-    alice.chat.broadcast("after").await.unwrap();
+    let chat = room.channel("chat").unwrap();
+    chat.broadcast("during").await.unwrap();
+    assert!(matches!(chat.send("bob", "during").await, Err(MessageError::NotMember(_))));
 
-    // If the connection was faster than the outage, the message is delivered instead.
-    let bob = Member { chat: room.channel("chat").unwrap(), room, node };
-    let expected = (bob.read().await != "during").then_some(1);
-    assert_eq!(alice.chat.missed().now_or_never().flatten().map(|missed| missed.count), expected);
+    server.reconnect("bob").unwrap();
+    let missed = soon(chat.missed()).await.unwrap();
+    assert_eq!((missed.member.id, missed.count), (bob.node.id(), 1));
+
+    chat.broadcast("after").await.unwrap();
+    assert_eq!(bob.read().await, "after");
 }
 
 #[tokio::test]

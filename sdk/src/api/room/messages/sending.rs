@@ -163,7 +163,7 @@ impl Sending {
                 };
             tracing::debug!(member = %self.id, %error, "failed to connect for room messages");
 
-            match error {
+            match &error {
                 _ if self.recipient.state.lock().is_absent() => denied_since = None,
                 ConnectError::Handshake(HandshakeError::ProtocolNotAccepted) => {
                     return Err(MissedReason::Unsupported);
@@ -188,6 +188,9 @@ impl Sending {
                 _ => denied_since = None,
             }
 
+            if delay < MAX_RETRY_DELAY && 2 * delay >= MAX_RETRY_DELAY {
+                tracing::info!(member = %self.id, %error, "cannot deliver room messages yet; still retrying");
+            }
             sleep(delay).await;
             delay = MAX_RETRY_DELAY.min(2 * delay);
         }
