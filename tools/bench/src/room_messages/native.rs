@@ -1,17 +1,18 @@
 //! Native members. Each one has a thread of this process, so they all read the same clock.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use futures_util::future::try_join_all;
 use meetpoint::messages::Channel;
 use meetpoint::{Builder, Listener, Node, NodeId, PathKind, Room};
 use meetpoint_test_support::lab::runtime_on;
 use nix::time::{ClockId, clock_gettime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::rig::Rig;
@@ -41,7 +42,7 @@ impl Members {
                 let entered =
                     Member::enter(builder.clone().name(format!("member-{index}")), runtimes.len() - 1);
                 async {
-                    timeout(SETUP_TIMEOUT, entered).await.map_err(|_| "timed out waiting for direct paths")?
+                    timeout(SETUP_TIMEOUT, entered).await.map_err(|_| "timed out waiting for the members")?
                 }
             }),
         )?;
@@ -124,8 +125,22 @@ impl Members {
     /// Returns the CPU time of the members' threads. That of the process would include the switch.
     fn cpu(&self) -> Outcome<Duration> {
         let read = || async { Ok(Duration::from(clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID)?)) };
-        Ok(run_on_each(&self.runtimes, std::iter::repeat_with(read))?.into_iter().sum())
+        let application: Duration = run_on_each(&self.runtimes, std::iter::repeat_with(read))?.iter().sum();
+        Ok(application + background_cpu()?)
     }
+}
+
+/// Returns the CPU time of the threads that the SDK starts for itself.
+fn background_cpu() -> Outcome<Duration> {
+    let mut nanoseconds = 0;
+    for thread in fs::read_dir("/proc/self/task")? {
+        let path = thread?.path();
+        if fs::read_to_string(path.join("comm")).is_ok_and(|name| name.trim_end() == "meetpoint") {
+            let statistics = fs::read_to_string(path.join("schedstat"))?;
+            nanoseconds += statistics.split(' ').next().unwrap_or_default().parse::<u64>()?;
+        }
+    }
+    Ok(Duration::from_nanos(nanoseconds))
 }
 
 struct Member {
@@ -153,7 +168,9 @@ impl Member {
             let member = room.next_joined().await?;
             channel.send(&member, "hello").await?;
             let connection = node.connect(member.id).await?;
-            connection.path().wait_for(|path| path.kind == PathKind::Direct).await?;
+            timeout(SETUP_TIMEOUT / 4, connection.path().wait_for(|path| path.kind == PathKind::Direct))
+                .await
+                .map_err(|_| format!("no direct path: {}", node.explain(&member)))??;
         }
 
         for _ in 0..others {
@@ -196,6 +213,16 @@ fn run_on_each<T: Send + 'static>(
     runtimes: &[Runtime],
     tasks: impl Iterator<Item = impl Future<Output = Outcome<T>> + Send + 'static>,
 ) -> Outcome<Vec<T>> {
-    let results = runtimes.iter().zip(tasks).map(|(runtime, task)| async move { runtime.spawn(task).await? });
-    runtimes[0].block_on(try_join_all(results))
+    let mut running = JoinSet::new();
+    for (index, (runtime, task)) in runtimes.iter().zip(tasks).enumerate() {
+        running.spawn_on(async move { (index, task.await) }, runtime.handle());
+    }
+
+    // The earliest error is the cause of any others.
+    let mut results = BTreeMap::new();
+    while let Some(joined) = runtimes[0].block_on(running.join_next()) {
+        let (index, result) = joined?;
+        results.insert(index, result?);
+    }
+    Ok(results.into_values().collect())
 }

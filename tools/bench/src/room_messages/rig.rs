@@ -9,6 +9,7 @@ use meetpoint_test_support::networks::Site;
 
 use super::{Outcome, RoomMessagesArgs};
 use crate::pages::rig::start_server;
+use crate::priority::{Priority, set_priority};
 
 pub(super) struct Rig {
     pub(super) server: Server,
@@ -23,7 +24,13 @@ impl Rig {
     pub(super) fn new(args: &RoomMessagesArgs, members: u32) -> Outcome<Self> {
         let mut lab = Lab::new()?;
         let sites: Vec<_> = (0..members).map(|_| Site::new(&mut lab)).collect();
+
+        // The switch's thread inherits this priority. If it had to compete with all members for a
+        // processor, it would delay packets by seconds.
+        set_priority(Priority::First)?;
         let switch = SlowSwitch::replace(&lab, Duration::from_millis(args.round_trip_ms) / 2, None)?;
+        set_priority(Priority::Usual)?;
+
         let (server, authority) = start_server(&lab, &sites[0], args.meetpoint.as_deref())?;
 
         Ok(Self { server, authority, sites, _switch: switch, _lab: lab })
