@@ -1,6 +1,6 @@
 //! Native members. Each one has a thread of this process, so they all read the same clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
@@ -163,18 +163,23 @@ impl Member {
 
         let mut room = node.room(NAME).await?;
         let channel = room.channel(NAME)?;
-        for _ in 0..others {
-            // The message opens the channel's connection. The second one reveals their shared path.
-            let member = room.next_joined().await?;
-            channel.send(&member, "hello").await?;
-            let connection = node.connect(member.id).await?;
-            timeout(SETUP_TIMEOUT / 4, connection.path().wait_for(|path| path.kind == PathKind::Direct))
-                .await
-                .map_err(|_| format!("no direct path: {}", node.explain(&member)))??;
+        // A member is reported again if it reconnects to the server.
+        let mut members = BTreeSet::new();
+        while members.len() < others {
+            members.insert(room.next_joined().await?.id);
         }
 
+        channel.broadcast("hello").await?;
         for _ in 0..others {
             channel.recv().await?;
+        }
+
+        for member in members {
+            // This connection reveals the path that it shares with the channel's connection.
+            let connection = node.connect_when_present(member).await?;
+            timeout(SETUP_TIMEOUT / 2, connection.path().wait_for(|path| path.kind == PathKind::Direct))
+                .await
+                .map_err(|_| format!("no direct path: {}", node.explain(member)))??;
         }
         Ok(Arc::new(Self { node, room, channel, listener }))
     }
