@@ -64,12 +64,13 @@ impl Broker {
         conn: ConnId,
         presence: &mut Presence,
         has_exited: bool,
+        is_final: bool,
     ) {
         let mut standing = std::mem::take(&mut presence.access.standing);
         let name = &presence.cluster;
         let node = presence.node;
         for room in &standing.rooms {
-            self.remove_from_room(now, name, room, conn, Departure::Disconnected);
+            self.remove_from_room(now, name, room, conn, Departure::Disconnected, is_final);
         }
         let Some(cluster) = self.clusters.get_mut(name) else { return };
         cluster.access.remove_from_groups(&standing, conn);

@@ -279,7 +279,7 @@ impl Broker {
             self.notify_involved(&presence, involved, &message);
         }
 
-        self.end_standing(now, conn, &mut presence, !silent);
+        self.end_standing(now, conn, &mut presence, !silent, matches!(departure, Departure::Goodbye));
 
         // A node on a congested link replaces a control connection that has stalled.
         let has_lagged =

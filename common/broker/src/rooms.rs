@@ -86,7 +86,12 @@ impl Broker {
         }
 
         let receipt = self.issue_receipt(now, conn, room, stay.is_some());
-        let entered = ServerMessage::Room { room: room.to_owned(), update: RoomUpdate::Entered, receipt };
+        let entered = ServerMessage::Room {
+            room: room.to_owned(),
+            update: RoomUpdate::Entered,
+            receipt,
+            is_final: false,
+        };
         self.send_update(now, conn, encode(&entered).into());
         self.rooms_changed(now, conn, false);
     }
@@ -149,7 +154,7 @@ impl Broker {
             self.outputs.push_back(event);
         }
         if is_news {
-            self.tell_room(now, room, others, RoomUpdate::Joined(vec![member]));
+            self.tell_room(now, others, &frame(room, RoomUpdate::Joined(vec![member])));
         }
     }
 
@@ -200,7 +205,8 @@ impl Broker {
             return presence.access.standing.former_rooms.remove(room);
         }
         let name = presence.cluster.clone();
-        self.remove_from_room(now, &name, room, conn, departure);
+        // A node that has lost its permission may continue with a new pass.
+        self.remove_from_room(now, &name, room, conn, departure, departure != Departure::Denied);
         true
     }
 
@@ -211,6 +217,7 @@ impl Broker {
         room: &str,
         conn: ConnId,
         departure: Departure,
+        is_final: bool,
     ) {
         let Some(cluster) = self.clusters.get_mut(name) else { return };
         let Some(members) = cluster.access.rooms.get_mut(room) else { return };
@@ -225,14 +232,13 @@ impl Broker {
         } else if departure != Departure::Closed {
             // Reporting each departure from a closing room would take a message for every pair.
             let others = members.keys().copied().collect();
-            self.tell_room(now, room, others, RoomUpdate::Left(member.id));
+            self.tell_room(now, others, &left_frame(room, member.id, is_final));
         }
     }
 
-    fn tell_room(&mut self, now: Instant, room: &str, members: Vec<ConnId>, update: RoomUpdate) {
-        let frame = frame(room, update);
+    fn tell_room(&mut self, now: Instant, members: Vec<ConnId>, frame: &Arc<str>) {
         for conn in members {
-            self.send_update(now, conn, Arc::clone(&frame));
+            self.send_update(now, conn, Arc::clone(frame));
         }
     }
 
@@ -264,7 +270,12 @@ fn forbidden(room: &str) -> Refusal {
 }
 
 fn frame(room: &str, update: RoomUpdate) -> Arc<str> {
-    encode(&ServerMessage::Room { room: room.to_owned(), update, receipt: None }).into()
+    encode(&ServerMessage::Room { room: room.to_owned(), update, receipt: None, is_final: false }).into()
+}
+
+fn left_frame(room: &str, member: NodeId, is_final: bool) -> Arc<str> {
+    let update = RoomUpdate::Left(member);
+    encode(&ServerMessage::Room { room: room.to_owned(), update, receipt: None, is_final }).into()
 }
 
 /// Puts encoded members into frames.

@@ -510,6 +510,9 @@ pub enum ServerMessage {
         /// Accompanies [`RoomUpdate::Entered`]. Older servers omit it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         receipt: Option<Box<RoomReceipt>>,
+        /// Accompanies [`RoomUpdate::Left`] if the member will not return by reconnecting.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_final: bool,
     },
     /// Answers leave. The connection closes.
     Left,

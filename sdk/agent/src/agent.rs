@@ -49,7 +49,7 @@ use std::net::{IpAddr, SocketAddr};
 use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
-    ClientMessage, EarlyJoin, MAX_TEXT_LEN, MemberReport, PeerInfo, ServerMessage, StunAccess,
+    ClientMessage, EarlyJoin, MAX_TEXT_LEN, MemberReport, PeerInfo, RoomUpdate, ServerMessage, StunAccess,
     TAKES_ONE_ADDRESS,
 };
 use meetpoint_proto::{Capability, ClusterNetwork, NodeId, NodeName, Timers, addr};
@@ -581,7 +581,10 @@ impl Agent {
             ServerMessage::Permit { peer, permit } if self.is_at_home() => {
                 self.set_permit(now, peer, *permit);
             }
-            ServerMessage::Room { room, update, receipt } => {
+            ServerMessage::Room { room, update: RoomUpdate::Left(id), is_final: true, .. } => {
+                self.rooms.on_final_departure(&mut self.env, &room, id);
+            }
+            ServerMessage::Room { room, update, receipt, .. } => {
                 self.rooms.update(&mut self.env, now, &room, update, receipt.as_deref(), |env| {
                     self.control.fetch_pass(env)
                 });

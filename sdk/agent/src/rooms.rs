@@ -224,6 +224,16 @@ impl Rooms {
         }
     }
 
+    pub(crate) fn on_final_departure(&mut self, env: &mut Env, name: &str, id: NodeId) {
+        if let Some(room) =
+            self.rooms.iter_mut().find(|room| room.name == name && room.state != State::NoServer)
+            && !self.leaving.contains(&room.name)
+        {
+            room.remove(env, id);
+            room.tell(env, RoomNews::StayEnded(id));
+        }
+    }
+
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let due = |room: &Room| match room.state {
             State::Deferred(at) | State::Inside(Some(at)) => Some(at),

@@ -342,8 +342,10 @@ impl RoomWriter {
     }
 
     pub(crate) fn write(&self, news: RoomNews) {
-        if let RoomNews::Refused(refusal) = &news {
-            self.messenger.refusal.get_or_init(|| refusal.clone());
+        match &news {
+            RoomNews::Refused(refusal) => _ = self.messenger.refusal.set(refusal.clone()),
+            RoomNews::StayEnded(id) => self.messenger.forget(*id),
+            _ => {}
         }
 
         // The lock keeps the application from seeing a member to which it cannot send yet.

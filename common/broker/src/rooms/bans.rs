@@ -113,7 +113,7 @@ impl Broker {
         let is_inside = cluster.members.get(&node).is_some_and(|conn| members.contains_key(conn));
         if is_awaited && !is_inside {
             let members = members.keys().copied().collect();
-            self.tell_room(now, room, members, RoomUpdate::Left(node));
+            self.tell_room(now, members, &super::left_frame(room, node, true));
         }
     }
 

@@ -62,6 +62,25 @@ fn members_come_first_and_then_the_changes() {
 }
 
 #[test]
+fn only_deliberate_departures_are_final() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    let [ann, bob, eve, observer] = [1, 2, 3, 4].map(|n| rig.user(n, "user"));
+    for conn in [ann, bob, eve, observer] {
+        rig.say(conn, enter("game"));
+    }
+
+    rig.exit(ann);
+    rig.say(bob, ClientMessage::LeaveRoom { room: "game".into() });
+    rig.say(eve, ClientMessage::Leave);
+
+    let flags = rig.sent(observer).filter_map(|message| match message {
+        ServerMessage::Room { update: RoomUpdate::Left(_), is_final, .. } => Some(*is_final),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(flags), [false, true, true]);
+}
+
+#[test]
 fn a_refusal_names_its_cause() {
     let mut rig = Rig::new(EffectiveNetwork::Private);
     let ann = rig.user(1, "ann");

@@ -12,6 +12,8 @@ pub enum RoomNews {
     Entered,
     /// A member has left.
     Left(NodeId),
+    /// A member that has left will not return by reconnecting.
+    StayEnded(NodeId),
     /// The node may not enter, or not stay. Nothing follows.
     Refused(Refusal),
 }

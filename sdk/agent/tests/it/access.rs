@@ -58,7 +58,7 @@ fn reentry(stay: RoomStay) -> ClientMessage {
 }
 
 fn update(rig: &mut Rig, update: RoomUpdate) {
-    rig.tell(ServerMessage::Room { room: "game".to_owned(), update, receipt: None });
+    rig.tell(ServerMessage::Room { room: "game".to_owned(), update, receipt: None, is_final: false });
 }
 
 fn news(rig: &mut Rig) -> Vec<RoomNews> {
@@ -255,7 +255,12 @@ fn a_removed_node_fetches_a_pass_only_if_the_application_enters_again() {
 fn a_reentry_continues_the_stay_and_waits_only_for_awaited_members() {
     let stay = RoomStay { closed_unix_s: 7, ..RoomStay::default() };
     let receipt = Some(Box::new(RoomReceipt { stay, awaited: Some(vec![member(3).id]), wait_ms: 39_000 }));
-    let entered = ServerMessage::Room { room: "game".to_owned(), update: RoomUpdate::Entered, receipt };
+    let entered = ServerMessage::Room {
+        room: "game".to_owned(),
+        update: RoomUpdate::Entered,
+        receipt,
+        is_final: false,
+    };
     let mut rig = Rig::new(1);
     rig.join();
     enter(&mut rig);

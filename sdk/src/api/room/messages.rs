@@ -55,6 +55,7 @@ pub(super) struct Messenger {
     room: String,
     /// Lets other members distinguish a reconnect from entering the room anew.
     stay_id: u64,
+    entered_at: Instant,
     dialer: Dialer,
     members: Mutex<BTreeMap<NodeId, Arc<RoomMember>>>,
     mailboxes: Mutex<BTreeMap<Arc<str>, Arc<Mailbox>>>,
@@ -81,6 +82,7 @@ impl Messenger {
         let messenger = Arc::new(Self {
             room: room.to_owned(),
             stay_id,
+            entered_at: Instant::now(),
             dialer: dialer.clone(),
             members: Mutex::default(),
             mailboxes: Mutex::default(),
@@ -131,15 +133,26 @@ impl Messenger {
             }
             RoomEvent::Left(RoomMember { id, .. }) => {
                 self.members.lock().remove(&id);
-                let cannot_return = recipients.get(&id).is_some_and(|recipient| !recipient.set_absent());
+                let cannot_return =
+                    recipients.get(&id).is_some_and(|recipient| !recipient.set_absent(Instant::now()));
 
                 let dropped = if cannot_return { Some(id) } else { excess_absent(&recipients) };
                 if let Some(recipient) = dropped.and_then(|id| recipients.remove(&id)) {
-                    recipient.removed.cancel();
+                    recipient.remove();
                 }
             }
         }
         self.changed.notify_waiters();
+    }
+
+    /// Stops keeping messages for a member that will not return.
+    pub(super) fn forget(&self, id: NodeId) {
+        let mut recipients = self.recipients.lock();
+        self.early_departures.lock().retain(|(_, departed)| departed.id != id);
+
+        if let Some(recipient) = recipients.remove(&id) {
+            recipient.remove();
+        }
     }
 
     fn open(self: &Arc<Self>, name: &str) -> Result<Arc<Mailbox>, MessageError> {
@@ -165,7 +178,10 @@ impl Messenger {
             }
             for (left_at, member) in self.early_departures.lock().drain(..) {
                 if left_at.elapsed() < queue::DELIVERY_TIMEOUT {
-                    recipients.entry(member.id).or_insert_with(|| sending::start(self, &member)).set_absent();
+                    recipients
+                        .entry(member.id)
+                        .or_insert_with(|| sending::start(self, &member))
+                        .set_absent(left_at);
                 }
             }
         }
@@ -173,8 +189,7 @@ impl Messenger {
         Ok(mailbox)
     }
 
-    /// Messages can only be kept for a disconnected member if its stay is known, so the node does
-    /// not wait for the first message before it connects.
+    /// Returns whether every member gets a recipient, which keeps its messages if it disconnects.
     fn connects_in_advance(&self) -> bool {
         let has_channels = !self.mailboxes.lock().is_empty();
         has_channels && !self.leaving.is_cancelled() && self.members.lock().len() < MAX_BROADCAST_MEMBERS
@@ -206,8 +221,7 @@ impl Messenger {
             recipients.entry(member.id).or_insert_with(|| sending::start(self, member));
         }
 
-        let recipient = id.and_then(|id| recipients.get(&id));
-        let recipient = recipient.filter(|recipient| recipient.state.lock().keeps_messages()).cloned();
+        let recipient = id.and_then(|id| recipients.get(&id)).cloned();
         Ok(vec![recipient.ok_or_else(|| MessageError::NotMember(to.clone()))?])
     }
 
@@ -237,17 +251,15 @@ impl fmt::Debug for Messenger {
     }
 }
 
-/// Selects the absent member that is least likely to return, if there are too many.
+/// Selects the member that has been absent the longest, if there are too many.
 fn excess_absent(recipients: &BTreeMap<NodeId, Arc<Recipient>>) -> Option<NodeId> {
-    let absent = recipients.iter().filter_map(|(id, recipient)| {
-        let state = recipient.state.lock();
-        Some((state.keeps_messages(), state.absent_since?, *id))
-    });
+    let absent =
+        recipients.iter().filter_map(|(id, recipient)| Some((recipient.state.lock().absent_since?, *id)));
 
     if absent.clone().count() <= MAX_ABSENT_RECIPIENTS {
         return None;
     }
-    absent.min().map(|(.., id)| id)
+    absent.min().map(|(_, id)| id)
 }
 
 /// Waits until `check` returns a value, and calls it again whenever `changed` notifies its waiters.

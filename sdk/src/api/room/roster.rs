@@ -83,6 +83,7 @@ impl Roster {
                 self.behaviors.remove(&id);
                 return self.members.remove(&id).map(RoomEvent::Left);
             }
+            RoomNews::StayEnded(_) => {}
             RoomNews::Entered => self.is_entered = true,
             RoomNews::Refused(refusal) => self.error = Some(RoomError::Refused(refusal)),
         }

@@ -93,26 +93,31 @@ async fn nothing_is_lost_or_repeated_when_either_side_reconnects() {
 }
 
 #[tokio::test]
-async fn an_outage_before_the_first_connection_is_reported() {
+async fn an_outage_before_the_first_connection_loses_nothing() {
     let server = TestServer::start_with(&Options::default().relay_only(true)).unwrap();
-    let [bob] = meet(&server, ["bob"]).await;
+    let [bob, carol, dave] = meet(&server, ["bob", "carol", "dave"]).await;
     let node = server.node("alice").await.unwrap();
     let mut room = node.room("lobby").await.unwrap();
 
+    dave.node.leave().await;
     server.disconnect("bob").unwrap();
+    server.disconnect("carol").unwrap();
     while !room.members().is_empty() {
         soon(room.next()).await.unwrap();
     }
     let chat = room.channel("chat").unwrap();
     chat.broadcast("during").await.unwrap();
-    assert!(matches!(chat.send("bob", "during").await, Err(MessageError::NotMember(_))));
 
     server.reconnect("bob").unwrap();
-    let missed = soon(chat.missed()).await.unwrap();
-    assert_eq!((missed.member.id, missed.count), (bob.node.id(), 1));
+    assert_eq!(bob.read().await, "during");
+    assert!(matches!(chat.send("dave", "").await, Err(MessageError::NotMember(_))));
 
-    chat.broadcast("after").await.unwrap();
-    assert_eq!(bob.read().await, "after");
+    // A member that enters anew is reported instead.
+    drop(carol.room);
+    soon(carol.chat.missed()).await;
+    server.reconnect("carol").unwrap();
+    let carol = Member::enter(carol.node).await;
+    assert_eq!(soon(chat.missed()).await.unwrap().member.id, carol.node.id());
 }
 
 #[tokio::test]

@@ -33,8 +33,6 @@ pub(super) struct Queue {
     last: u64,
     /// The value of `last` when the member most recently returned to the room.
     last_before_return: u64,
-    /// The number of messages that were not kept while the member was absent.
-    pub(super) skipped: usize,
     progress_at: Instant,
     readiness: Readiness,
     /// The message after which an immediate acknowledgement is requested.
@@ -65,7 +63,6 @@ impl Queue {
             bytes: 0,
             last: 0,
             last_before_return: 0,
-            skipped: 0,
             progress_at: now,
             readiness: Readiness::Unknown,
             wants_ack: None,
@@ -111,11 +108,9 @@ impl Queue {
         self.last
     }
 
-    #[must_use]
-    pub(super) fn on_return(&mut self, now: Instant) -> usize {
+    pub(super) fn on_return(&mut self, now: Instant) {
         self.last_before_return = self.last;
         self.progress_at = now;
-        std::mem::take(&mut self.skipped)
     }
 
     /// Abandons what was queued before the member's return, because it has entered the room anew.
@@ -199,7 +194,7 @@ mod tests {
         let now = Instant::now();
         let mut queue = Queue::new(0, now);
         queue.push(now, "held".into()).unwrap();
-        assert_eq!(queue.on_return(now), 0);
+        queue.on_return(now);
         queue.push(now, "new".into()).unwrap();
 
         assert_eq!(queue.on_new_stay(), 1);

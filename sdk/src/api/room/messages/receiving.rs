@@ -148,7 +148,8 @@ impl Receiving<'_> {
         let Self { messenger, connection } = *self;
         let admission = timeout(ADMISSION_TIMEOUT, async {
             until(&messenger.changed, || messenger.member(connection.peer())).await;
-            response.write_all(&messenger.stay_id.to_be_bytes()).await
+            let stay = wire::Stay { id: messenger.stay_id, age: messenger.entered_at.elapsed() };
+            response.write_all(&stay.encode()).await
         });
         let Some(Ok(Ok(()))) = messenger.leaving.run_until_cancelled(admission).await else { return };
 

@@ -2,8 +2,7 @@
 //!
 //! The server reports a member as having left as soon as it disconnects. Such a member is
 //! *absent*: it may have been removed, so nothing is sent to it, but its messages are kept in case
-//! it returns. That requires knowing its stay, because a member that enters anew must not receive
-//! older messages. If the stay is unknown, broadcasts are only counted, and reported on its return.
+//! it returns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,6 +42,7 @@ pub(super) struct State {
     stay_id: Option<u64>,
     present_since: Instant,
     pub(super) absent_since: Option<Instant>,
+    first_absent_at: Option<Instant>,
     /// How often the member has returned after being absent.
     pub(super) returns: u64,
     /// Why new messages are rejected.
@@ -59,6 +59,7 @@ impl Recipient {
             stay_id: None,
             present_since: Instant::now(),
             absent_since: None,
+            first_absent_at: None,
             returns: 0,
             failure: None,
         };
@@ -95,11 +96,6 @@ impl Recipient {
                 state.queues.push((Arc::clone(mailbox), Queue::new(messenger.new_id(), now)));
                 state.queues.len() - 1
             });
-
-            if !state.keeps_messages() {
-                state.queue(index).skipped += 1;
-                return Ok(());
-            }
             state.queue(index).push(now, data.clone()).map_err(|reason| state.missed(1, reason))
         })
     }
@@ -130,19 +126,25 @@ impl Recipient {
                 state.returns += 1;
                 state.failure = None;
                 state.present_since = Instant::now();
-                state.report_each(MissedReason::MemberLeft, |queue| queue.on_return(Instant::now()));
+                for (_, queue) in &mut state.queues {
+                    queue.on_return(Instant::now());
+                }
             }
         });
     }
 
+    /// Reports the queued messages immediately, so that the next flush sees them, and stops the task.
+    pub(super) fn remove(&self) {
+        self.removed.cancel();
+        self.update(|state| state.fail(MissedReason::MemberLeft));
+    }
+
     /// Returns `false` if delivery could not resume after the member's return.
-    pub(super) fn set_absent(&self) -> bool {
+    pub(super) fn set_absent(&self, since: Instant) -> bool {
         self.update(|state| {
-            state.absent_since = Some(Instant::now());
+            state.absent_since = Some(since);
+            state.first_absent_at.get_or_insert(since);
             state.datagrams.clear();
-            if !state.keeps_messages() {
-                state.report_each(MissedReason::MemberLeft, Queue::abandon);
-            }
             state.failure.is_none()
         })
     }
@@ -151,10 +153,6 @@ impl Recipient {
 impl State {
     pub(super) fn is_absent(&self) -> bool {
         self.absent_since.is_some()
-    }
-
-    pub(super) fn keeps_messages(&self) -> bool {
-        !self.is_absent() || self.stay_id.is_some()
     }
 
     pub(super) fn has_queued(&self) -> bool {
@@ -187,8 +185,17 @@ impl State {
         self.connection = Some(connection.clone());
     }
 
-    pub(super) fn set_stay(&mut self, stay_id: u64) {
-        if self.stay_id.replace(stay_id) != Some(stay_id) {
+    /// Abandons the messages for an earlier stay. If the member disappeared before its first
+    /// response, only the age of its stay shows whether it has entered anew since then.
+    pub(super) fn set_stay(&mut self, stay: wire::Stay, requested_at: Instant) {
+        let is_new = match self.stay_id.replace(stay.id) {
+            Some(known) => known != stay.id,
+            None => {
+                self.first_absent_at.is_some_and(|at| stay.age < requested_at.saturating_duration_since(at))
+            }
+        };
+
+        if is_new {
             self.report_each(MissedReason::MemberLeft, Queue::on_new_stay);
         }
     }

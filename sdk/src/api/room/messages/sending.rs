@@ -11,7 +11,6 @@ use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::wire::ROOM_RETURN_TIMEOUT;
 use meetpoint_proto::{Code, NodeId};
 use quinn::{ConnectionError, RecvStream, SendStream};
-use tokio::io::AsyncReadExt as _;
 use web_time::{Duration, Instant};
 
 use super::queue::STALL_TIMEOUT;
@@ -201,9 +200,12 @@ impl Sending {
         let (mut send, mut recv) = connection.open_bi().await?;
         send.write_all(self.messenger.room.as_bytes()).await?;
         send.finish()?;
-        let stay_id =
-            timeout(STALL_TIMEOUT, recv.read_u64()).await.map_err(|_| io::ErrorKind::TimedOut)??;
-        self.recipient.update(|state| state.set_stay(stay_id));
+
+        let requested_at = Instant::now();
+        let stay = timeout(STALL_TIMEOUT, wire::Stay::read(&mut recv))
+            .await
+            .map_err(|_| io::ErrorKind::TimedOut)??;
+        self.recipient.update(|state| state.set_stay(stay, requested_at));
 
         let mut streams = FuturesUnordered::new();
         let mut silence = std::pin::pin!(self.detect_silence(connection));

@@ -1,7 +1,7 @@
 //! The wire format of room messages. All integers are big-endian.
 //!
 //! The sender writes the room's name to the first stream and finishes it. The receiver responds
-//! with the ID of its stay in that room (8 bytes). The sender then opens one stream per channel,
+//! with a description of its [`Stay`] in that room. The sender then opens one stream per channel,
 //! which starts with the ID of its queue (8 bytes), the length of the channel's name (1 byte) and
 //! that name. [`Frame`]s follow in both directions.
 //!
@@ -9,6 +9,7 @@
 //! the channel's name (1 byte), that name and the content.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
@@ -29,6 +30,23 @@ const ACK_REQUEST: u8 = 2;
 const NOT_OPEN: u8 = 3;
 const READY: u8 = 4;
 const ACK: u8 = 5;
+
+/// A member's stay in a room, encoded as its ID and its age in milliseconds (8 bytes each).
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Stay {
+    pub(super) id: u64,
+    pub(super) age: Duration,
+}
+
+impl Stay {
+    pub(super) fn encode(self) -> Vec<u8> {
+        [self.id, self.age.as_millis() as u64].map(u64::to_be_bytes).concat()
+    }
+
+    pub(super) async fn read(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
+        Ok(Self { id: reader.read_u64().await?, age: Duration::from_millis(reader.read_u64().await?) })
+    }
+}
 
 /// A kind (1 byte) and a number (8 bytes). A message adds its length (4 bytes) and its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
