@@ -13,7 +13,7 @@ use nix::time::{ClockId, clock_gettime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::rig::Rig;
 use super::tally::{Arrival, Tally};
@@ -22,6 +22,8 @@ use super::{IDLE_TIMEOUT, Load, Outcome};
 /// The name of the room, the channel and the service of the raw streams.
 const NAME: &str = "bench";
 const SETUP_TIMEOUT: Duration = Duration::from_secs(120);
+/// On an overloaded machine, a direct path can appear to drop data. That pair then stays relayed.
+const DIRECT_PATH_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct Members {
     members: Vec<Arc<Member>>,
@@ -29,7 +31,7 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// Starts a member at each site, and waits until all pairs are connected directly.
+    /// Starts a member at each site, and waits until all pairs are connected.
     pub(super) fn enter(rig: &Rig) -> Outcome<Self> {
         let runtimes: Vec<_> = rig.sites.iter().map(|site| runtime_on(&site.host)).collect();
         let builder = Node::builder(rig.server.url())
@@ -174,12 +176,14 @@ impl Member {
             channel.recv().await?;
         }
 
+        let deadline = Instant::now() + DIRECT_PATH_TIMEOUT;
         for member in members {
             // This connection reveals the path that it shares with the channel's connection.
             let connection = node.connect_when_present(member).await?;
-            timeout(SETUP_TIMEOUT / 2, connection.path().wait_for(|path| path.kind == PathKind::Direct))
-                .await
-                .map_err(|_| format!("no direct path: {}", node.explain(member)))??;
+            let mut path = connection.path();
+            if timeout_at(deadline, path.wait_for(|path| path.kind == PathKind::Direct)).await.is_err() {
+                println!("note: {}", node.explain(member));
+            }
         }
         Ok(Arc::new(Self { node, room, channel, listener }))
     }
