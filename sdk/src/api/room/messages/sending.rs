@@ -36,6 +36,8 @@ const RECOVERY_TIME: Duration = ROOM_RETURN_TIMEOUT.saturating_add(Duration::fro
 const REJECTION_LIFETIME: Duration = Duration::from_secs(10);
 /// How long a connection that is in use may be silent, in addition to four round trips.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Caps those round trips. If this process was suspended, the estimate includes the whole pause.
+const MAX_SILENCE_RTT: Duration = Duration::from_secs(1);
 
 /// Creates the recipient for a member, and starts its task.
 pub(super) fn start(messenger: &Arc<Messenger>, member: &Arc<RoomMember>) -> Arc<Recipient> {
@@ -237,7 +239,7 @@ impl Sending {
 
             for _ in 0..2 {
                 nudge(&connection.state().quic);
-                sleep(SILENCE_TIMEOUT / 2 + 2 * before.rtt).await;
+                sleep(SILENCE_TIMEOUT / 2 + 2 * before.rtt.min(MAX_SILENCE_RTT)).await;
             }
 
             // Without a path, a new connection would fare no better.
