@@ -110,7 +110,7 @@ In a project with the meetpoint package, save this as hello.mjs. Then run
   setInterval(() => chat.broadcast("hello"), 1000);
   for await (const {{ from, data }} of chat) console.log(from.name, data);
 
-To join from the command line:
+To add a node that echoes streams, but does not use channels:
   meetpoint node --rendezvous {quoted_url} --name bob --room lobby --echo
 
 To run an operator command:
