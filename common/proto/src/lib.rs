@@ -17,6 +17,7 @@
 //! * [`vouch`] defines the messages that a seed signs.
 //! * [`meet`] defines the protocol that lets a node introduce two of its peers when no server is
 //!   reachable.
+//! * [`pass`] parses and verifies passes, the JWTs with which nodes join.
 //! * [`wire`] defines the messages of the control channel.
 //! * [`delivery`] retransmits messages between nodes after a reconnect, without duplicates.
 //! * [`directory`] defines the types of the block directory, and [`logs`] defines the types for
@@ -44,6 +45,7 @@ pub mod meet;
 pub mod name;
 pub mod network;
 pub mod number;
+pub mod pass;
 pub mod rate;
 pub mod reachability;
 pub mod rules;

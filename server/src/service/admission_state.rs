@@ -11,8 +11,7 @@ use meetpoint_proto::id::TokenId;
 use meetpoint_proto::name::{folded_name, is_same_name};
 use meetpoint_proto::{NodeId, NodeName, TokenScope};
 
-use super::passes::check_issuer;
-use super::passes::claims::{bad, check_end};
+use super::passes::{bad, check_end, check_issuer};
 use super::{ServiceError, is_temporary_name};
 use crate::store::attestations::{Attestation, Attestations};
 use crate::store::nodes::{Holder, Resume, Standing};

@@ -9,7 +9,7 @@ use serde_json::json;
 use sqlx::SqliteExecutor;
 
 use super::audit::{Action, Actor, record};
-use super::passes::claims::check_end;
+use super::passes::check_end;
 use super::{Service, ServiceError};
 use crate::store::attestations::{self, Attestation};
 use crate::store::clusters::ClusterId;

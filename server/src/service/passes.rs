@@ -2,24 +2,23 @@
 //! relay credentials.
 
 mod check;
-pub(crate) mod claims;
 pub(crate) mod jwks;
 pub(crate) mod keys;
-mod mapping;
 pub(crate) mod provider;
 mod signature;
+mod unverified;
 
 use std::sync::Arc;
 
 use meetpoint_broker::{AdmitRequest, Broker};
-use meetpoint_proto::access::{Attributes, PassTerms};
+use meetpoint_proto::access::Attributes;
+use meetpoint_proto::pass::{self, ClaimReader, Claims, PassError, default_audience, derived_name};
 use meetpoint_proto::wire::Pass;
 use meetpoint_proto::{ClusterName, NodeId, NodeName, PresenceId};
 use tokio::time::Instant;
 use tracing::warn;
 
-use self::claims::{Claims, Unverified, bad};
-use self::mapping::ClaimReader;
+use self::unverified::Unverified;
 use super::admission_state::Right;
 use super::admit::RESUME_LIFETIME_MS;
 use super::joins::Applicant;
@@ -52,8 +51,12 @@ struct Verified {
 }
 
 impl Verified {
-    const fn reader(&self) -> ClaimReader<'_> {
-        ClaimReader::new(&self.mapping, &self.claims.payload)
+    fn reader(&self) -> ClaimReader<'_> {
+        let ClaimMapping { node, owner, tags, rooms, name, owner_prefix, .. } = &self.mapping;
+        let allows_room_patterns = self.allows_room_patterns;
+
+        let names = pass::ClaimNames { node, owner, owner_prefix, tags, rooms, allows_room_patterns, name };
+        ClaimReader::new(names, &self.claims)
     }
 }
 
@@ -65,9 +68,13 @@ struct Grant {
     warnings: Vec<String>,
 }
 
-/// Returns the audience of an issuer for which none was specified.
-pub(crate) fn default_audience(cluster: &ClusterName) -> String {
-    format!("meetpoint:{cluster}")
+impl From<PassError> for ServiceError {
+    fn from(error: PassError) -> Self {
+        match error {
+            PassError::Invalid(reason) => Self::BadPass(reason),
+            PassError::Expired { ago_s } => Self::PassExpired { ago_s },
+        }
+    }
 }
 
 impl Service {
@@ -92,23 +99,15 @@ impl Service {
 
     /// Reads what a pass grants to a node that has proven possession of its key.
     fn grant(&self, verified: &Verified, node: NodeId) -> Result<Grant, ServiceError> {
-        let Verified { cluster, issuer, claims, .. } = verified;
-        let mut reader = verified.reader();
+        let Verified { cluster, issuer, .. } = verified;
+        let reader = verified.reader();
         if reader.node() != Some(node) {
             return Err(bad(reader.binding_error(&format!("this node's ID ({node})"))));
         }
 
-        let owner = reader.owner()?;
-        let tags = reader.tags(self.cache.access.rules(*cluster).as_deref());
-        let attributes = Attributes::new(Some(owner), tags).map_err(|error| bad(error.to_string()))?;
-        let terms = PassTerms {
-            rooms: reader.rooms(verified.allows_room_patterns),
-            issued_unix_s: claims.iat.map(|iat| iat as u64),
-            until_unix_s: claims.until_unix_s(),
-        };
-        let name = reader.name();
+        let rules = self.cache.access.rules(*cluster);
+        let pass::Grant { attributes, terms, name, warnings } = reader.grant(rules.as_deref())?;
 
-        let warnings = reader.warnings;
         if !warnings.is_empty()
             && let Some(known) =
                 self.issuers().iter().find(|known| known.row.cluster == *cluster && known.row.name == *issuer)
@@ -224,7 +223,7 @@ impl Service {
                 ));
             }
         }
-        pass.claims.check_times(now)?;
+        pass.jwt.claims.check_times(now.unsigned() / 1000)?;
 
         let IssuerRow { cluster, name, mapping, .. } = &issuer.row;
         Ok(Verified {
@@ -232,7 +231,7 @@ impl Service {
             issuer: name.clone(),
             mapping: mapping.clone(),
             allows_room_patterns: issuer.row.allows_room_patterns(),
-            claims: pass.claims,
+            claims: pass.jwt.claims,
         })
     }
 
@@ -244,7 +243,7 @@ impl Service {
         pass: &Unverified<'_>,
     ) -> Result<(), ServiceError> {
         let Some(jwks) = &issuer.jwks else { return Ok(()) };
-        pass.claims.check_times(now)?;
+        pass.jwt.claims.check_times(now.unsigned() / 1000)?;
 
         if pass.has_kid_of(&issuer.row.keys) {
             return self.refresh_known_kid(Instant::now(), jwks).await;
@@ -253,9 +252,13 @@ impl Service {
     }
 }
 
-/// Returns a name that contains 100 bits of the node's key.
-fn derived_name(node: NodeId) -> Result<NodeName, ServiceError> {
-    format!("node-{:.20}", node.to_string()).parse::<NodeName>().map_err(|error| bad(error.to_string()))
+/// Rejects a pass that has expired.
+pub(super) fn check_end(now: UnixMs, until_unix_s: u64) -> Result<(), ServiceError> {
+    Ok(pass::check_expiry(now.unsigned() / 1000, until_unix_s)?)
+}
+
+pub(super) fn bad(reason: impl Into<String>) -> ServiceError {
+    ServiceError::BadPass(reason.into())
 }
 
 /// Stores a node's next pass. Returns whether it has other tags.

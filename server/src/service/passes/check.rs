@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use meetpoint_broker::{AdmitRequest, ConnId};
+use meetpoint_proto::pass::derived_name;
 use meetpoint_proto::wire::Profile;
 use meetpoint_proto::{NodeId, NodeName, PresenceId};
 
-use super::claims::bad;
-use super::derived_name;
+use super::bad;
 use crate::service::{Cluster, Service, ServiceError, joins};
 use crate::store::StoreError;
 use crate::store::attestations::Attestation;

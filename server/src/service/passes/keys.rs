@@ -2,8 +2,9 @@
 //!
 //! Error messages never include the input, because it may be a private key.
 
-use data_encoding::{BASE64, BASE64URL_NOPAD};
+use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::Algorithm;
+use meetpoint_proto::pass::{identifier, pem_sections};
 use serde_json::Value;
 
 use super::signature;
@@ -34,12 +35,12 @@ pub(crate) fn from_pem(text: &str) -> Result<Vec<IssuerKey>, &'static str> {
         );
     }
 
-    let mut keys: Vec<_> = sections(text, "PUBLIC KEY").map(|der| from_der(&der?)).collect();
+    let mut keys: Vec<_> = pem_sections(text, "PUBLIC KEY").map(|der| from_der(&der?)).collect();
     if keys.is_empty() {
-        keys.extend(sections(text, "RSA PUBLIC KEY").map(|der| checked(Algorithm::RS256, der?)));
+        keys.extend(pem_sections(text, "RSA PUBLIC KEY").map(|der| checked(Algorithm::RS256, der?)));
     }
     if keys.is_empty() {
-        let certificate = sections(text, "CERTIFICATE").next().ok_or(
+        let certificate = pem_sections(text, "CERTIFICATE").next().ok_or(
             "expected PEM text that starts with -----BEGIN PUBLIC KEY----- or -----BEGIN CERTIFICATE-----",
         )?;
         keys.push(certificate.and_then(|der| from_certificate(&der)));
@@ -70,31 +71,8 @@ pub(crate) fn from_jwks(set: &Value) -> Result<Vec<IssuerKey>, &'static str> {
     counted(all.iter().filter_map(from_jwk).collect())
 }
 
-/// Reads a string, or an integer as a string. Key IDs and user IDs occur in both forms.
-pub(super) fn identifier(value: &Value) -> Option<String> {
-    match value {
-        Value::String(text) => Some(text.clone()),
-        // Large integers are parsed as floats, and rounding them could merge two users.
-        Value::Number(number) if !number.is_f64() => Some(number.to_string()),
-        _ => None,
-    }
-}
-
 fn counted(keys: Vec<IssuerKey>) -> Result<Vec<IssuerKey>, &'static str> {
     if (1..=MAX_KEYS).contains(&keys.len()) { Ok(keys) } else { Err(EXPECTED) }
-}
-
-/// Decodes the PEM sections with this label, yielding `None` for a malformed one. The parser in
-/// rustls is not used because it skips `RSA PUBLIC KEY`.
-fn sections(text: &str, label: &str) -> impl Iterator<Item = Option<Vec<u8>>> {
-    let bodies = text
-        .split("-----BEGIN ")
-        .skip(1)
-        .filter_map(move |rest| rest.strip_prefix(label)?.strip_prefix("-----"));
-    bodies.map(|rest| {
-        let (body, _) = rest.split_once("-----END ")?;
-        BASE64.decode(body.split_whitespace().collect::<String>().as_bytes()).ok()
-    })
 }
 
 fn from_pem_map(map: &Value) -> Option<Vec<IssuerKey>> {

@@ -1,18 +1,19 @@
-//! Verifies JWT signatures using `ring`.
+//! Verifies JWT signatures. Ed25519 uses the same code as the SDK, and all others use `ring`.
 //!
 //! This crate avoids the JWT library's crypto provider because it is a process-wide setting.
 //! Applications that embed the server remain free to choose their own.
 
-use data_encoding::BASE64URL_NOPAD;
+use ed25519_dalek::VerifyingKey;
 use jsonwebtoken::Algorithm;
+use meetpoint_proto::pass::Jwt;
 use ring::signature::{self, UnparsedPublicKey, VerificationAlgorithm};
 
 use crate::store::issuers::IssuerKey;
 
 /// Parses the `alg` of a JWT or a key. Returns `None` if passes cannot use that algorithm.
 pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
-    // RFC 9864 introduced this name, and WebCrypto uses it.
-    if name == "Ed25519" {
+    // RFC 9864 introduced the second name, and WebCrypto uses it.
+    if matches!(name, "EdDSA" | "Ed25519") {
         return Some(Algorithm::EdDSA);
     }
     name.parse().ok().filter(|algorithm| scheme(*algorithm).is_some())
@@ -26,18 +27,21 @@ pub(super) fn supports(key: &IssuerKey, algorithm: Algorithm) -> bool {
 }
 
 /// Returns whether the JWT was signed with this algorithm and key.
-pub(super) fn verify(jwt: &str, algorithm: Algorithm, key: &IssuerKey) -> bool {
-    let Some((message, signature)) = jwt.rsplit_once('.') else { return false };
-    let Ok(signature) = BASE64URL_NOPAD.decode(signature.as_bytes()) else { return false };
-    supports(key, algorithm)
-        && scheme(algorithm).is_some_and(|scheme| {
-            UnparsedPublicKey::new(scheme, &key.bytes).verify(message.as_bytes(), &signature).is_ok()
-        })
+pub(super) fn verify(jwt: &Jwt<'_>, algorithm: Algorithm, key: &IssuerKey) -> bool {
+    if !supports(key, algorithm) {
+        return false;
+    }
+    if algorithm == Algorithm::EdDSA {
+        return VerifyingKey::try_from(key.bytes.as_slice()).is_ok_and(|key| jwt.is_signed_by(&key));
+    }
+
+    scheme(algorithm).zip(jwt.signed_parts()).is_some_and(|(scheme, (message, signature))| {
+        UnparsedPublicKey::new(scheme, &key.bytes).verify(message, &signature).is_ok()
+    })
 }
 
 fn scheme(algorithm: Algorithm) -> Option<&'static dyn VerificationAlgorithm> {
     match algorithm {
-        Algorithm::EdDSA => Some(&signature::ED25519),
         Algorithm::ES256 => Some(&signature::ECDSA_P256_SHA256_FIXED),
         Algorithm::ES384 => Some(&signature::ECDSA_P384_SHA384_FIXED),
         Algorithm::RS256 => Some(&signature::RSA_PKCS1_2048_8192_SHA256),

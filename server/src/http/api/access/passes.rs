@@ -10,7 +10,6 @@ use utoipa::ToSchema;
 use crate::http::App;
 use crate::http::middleware::extract::{Body, Path, Reader};
 use crate::http::middleware::problem::Problem;
-use crate::service::passes::claims;
 use crate::util::clock::UnixMs;
 
 /// A pass to check.
@@ -80,7 +79,7 @@ pub(crate) async fn check(
 ) -> Result<Json<PassCheck>, Problem> {
     let cluster = app.service.cluster(&cluster)?;
     let report = app.service.check_pass(UnixMs::now(), &cluster, &body.pass, body.node).await?;
-    let (header, claims) = claims::decode(body.pass.trim()).unzip();
+    let (header, claims) = meetpoint_proto::pass::decode(body.pass.trim()).unzip();
 
     Ok(Json(PassCheck {
         accepted: report.rejection.is_none(),

@@ -4,38 +4,107 @@
 //! warnings: they often come from a directory that the application does not control, and ignoring
 //! them never grants additional access. Messages are logged, so they never include claim values.
 
-use meetpoint_proto::access::{
-    Attributes, InvalidName, MAX_PASS_ROOMS, MAX_TAGS, Rules, check_room_name, check_room_pattern, check_tag,
-};
-use meetpoint_proto::{NodeId, NodeName};
 use serde_json::Value;
 
-use super::claims::bad;
-use super::keys::identifier;
-use crate::service::ServiceError;
-use crate::store::issuers::ClaimMapping;
+use super::{Claims, PassError, identifier, invalid};
+use crate::access::{
+    Attributes, InvalidName, MAX_PASS_ROOMS, MAX_TAGS, PassTerms, Rules, check_room_name, check_room_pattern,
+    check_tag,
+};
+use crate::{NodeId, NodeName};
 
-/// Applies a mapping to the payload of a verified pass.
-pub(super) struct ClaimReader<'a> {
-    mapping: &'a ClaimMapping,
+/// The claims from which a node's properties are read. An empty name disables an optional claim.
+#[derive(Debug, Clone, Copy)]
+pub struct ClaimNames<'a> {
+    /// The claim that contains the node's ID.
+    pub node: &'a str,
+    /// The claim that contains the user.
+    pub owner: &'a str,
+    /// Text that is prepended to the user.
+    pub owner_prefix: &'a str,
+    /// The claim that contains the tags.
+    pub tags: &'a str,
+    /// The claim that contains the rooms.
+    pub rooms: &'a str,
+    /// Whether a trailing `*` in a room is a wildcard.
+    pub allows_room_patterns: bool,
+    /// The claim that contains the node's name.
+    pub name: &'a str,
+}
+
+impl ClaimNames<'static> {
+    /// The claims of an issuer that has not chosen others.
+    pub const STANDARD: Self = Self {
+        node: "node",
+        owner: "sub",
+        owner_prefix: "",
+        tags: "tags",
+        rooms: "rooms",
+        allows_room_patterns: true,
+        name: "name",
+    };
+}
+
+/// What a pass grants to its node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Grant {
+    /// The owner and tags.
+    pub attributes: Attributes,
+    /// The rooms and times.
+    pub terms: PassTerms,
+    /// The node's name, if the pass has a valid one.
+    pub name: Option<NodeName>,
+    /// Describes the claims that were ignored.
+    pub warnings: Vec<String>,
+}
+
+/// Reads the payload of a verified pass.
+pub struct ClaimReader<'a> {
+    mapping: ClaimNames<'a>,
+    claims: &'a Claims,
     payload: &'a Value,
-    pub(super) warnings: Vec<String>,
+    warnings: Vec<String>,
 }
 
 impl<'a> ClaimReader<'a> {
-    pub(super) const fn new(mapping: &'a ClaimMapping, payload: &'a Value) -> Self {
-        Self { mapping, payload, warnings: Vec::new() }
+    /// Creates a reader for the given claims.
+    #[must_use]
+    pub const fn new(mapping: ClaimNames<'a>, claims: &'a Claims) -> Self {
+        Self { mapping, claims, payload: &claims.payload, warnings: Vec::new() }
     }
 
     /// Returns the node that the pass is bound to.
-    pub(super) fn node(&self) -> Option<NodeId> {
-        find(self.payload, &self.mapping.node)?.as_str()?.parse().ok()
+    #[must_use]
+    pub fn node(&self) -> Option<NodeId> {
+        find(self.payload, self.mapping.node)?.as_str()?.parse().ok()
+    }
+
+    /// Reads everything except the node's ID, which the caller must check.
+    ///
+    /// If there are too many tags, those that `rules` use are kept first.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the pass has no valid owner.
+    pub fn grant(mut self, rules: Option<&Rules>) -> Result<Grant, PassError> {
+        let owner = self.owner()?;
+        let attributes =
+            Attributes::new(Some(owner), self.tags(rules)).map_err(|error| invalid(error.to_string()))?;
+        let terms = PassTerms {
+            rooms: self.rooms(),
+            issued_unix_s: self.claims.iat.map(|iat| iat as u64),
+            until_unix_s: self.claims.until_unix_s(),
+        };
+        let name = self.name();
+
+        Ok(Grant { attributes, terms, name, warnings: self.warnings })
     }
 
     /// Explains why the pass is not bound to a node, which is described by `expected`.
-    pub(super) fn binding_error(&self, expected: &str) -> String {
-        let claim = &self.mapping.node;
-        let hint = match (claim.as_str(), find(self.payload, claim)) {
+    #[must_use]
+    pub fn binding_error(&self, expected: &str) -> String {
+        let claim = self.mapping.node;
+        let hint = match (claim, find(self.payload, claim)) {
             ("nonce", Some(_)) => "; use the ID as the nonce of the login request",
             ("nonce", None) => {
                 ", but is missing; log in with the ID as the nonce (access tokens and some refreshed ID \
@@ -52,35 +121,42 @@ impl<'a> ClaimReader<'a> {
 
     /// Returns whether the pass is for relay credentials. A node's pass never is, so that it
     /// remains useless without the node's key.
-    pub(super) fn is_for_relay(&self) -> bool {
+    #[must_use]
+    pub fn is_for_relay(&self) -> bool {
         self.payload["relay"] == true && self.payload["node"].is_null() && self.node().is_none()
     }
 
-    pub(super) fn owner(&mut self) -> Result<String, ServiceError> {
-        let ClaimMapping { owner: claim, owner_prefix, .. } = self.mapping;
+    /// Returns the user, including the issuer's prefix.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the claim is missing or invalid.
+    pub fn owner(&mut self) -> Result<String, PassError> {
+        let ClaimNames { owner: claim, owner_prefix, .. } = self.mapping;
         let user = find(self.payload, claim).ok_or_else(|| {
-            bad(format!(
+            invalid(format!(
                 "`{claim}` is missing; add it to the token, or choose another claim with --owner-claim"
             ))
         })?;
         let user = identifier(user).filter(|user| !user.is_empty());
-        let user = user.ok_or_else(|| bad(format!("`{claim}` must be a non-empty string or an integer")))?;
+        let user =
+            user.ok_or_else(|| invalid(format!("`{claim}` must be a non-empty string or an integer")))?;
         if claim.ends_with("email") {
             self.check_email(claim)?;
         }
 
         let owner = format!("{owner_prefix}{user}");
         Attributes::new(Some(owner.clone()), Vec::new())
-            .map_err(|error| bad(format!("`{claim}`: {error}")))?;
+            .map_err(|error| invalid(format!("`{claim}`: {error}")))?;
         Ok(owner)
     }
 
     /// Many providers let a user enter any address, including that of another user.
-    fn check_email(&mut self, claim: &str) -> Result<(), ServiceError> {
+    fn check_email(&mut self, claim: &str) -> Result<(), PassError> {
         match find(self.payload, &format!("{claim}_verified")).or_else(|| find(self.payload, "email_verified")) {
             Some(verified) if *verified == true || verified == "true" => {}
             Some(_) => {
-                return Err(bad(format!(
+                return Err(invalid(format!(
                     "`{claim}` cannot be the owner because `email_verified` is not true; verify the \
                      address with the provider"
                 )));
@@ -93,8 +169,8 @@ impl<'a> ClaimReader<'a> {
     }
 
     /// Returns as many tags as a node can have, preferring those that the rules use.
-    pub(super) fn tags(&mut self, rules: Option<&Rules>) -> Vec<String> {
-        let claim = &self.mapping.tags;
+    fn tags(&mut self, rules: Option<&Rules>) -> Vec<String> {
+        let claim = self.mapping.tags;
         let mut tags = self.list(claim, "tags", check_tag);
         let fits = |tags: &[String]| Attributes::new(None, tags.to_vec()).is_ok();
         if fits(&tags) {
@@ -114,9 +190,9 @@ impl<'a> ClaimReader<'a> {
         tags
     }
 
-    /// Returns the rooms as patterns. Unless `allows_patterns` is set, each matches only one name.
-    pub(super) fn rooms(&mut self, allows_patterns: bool) -> Vec<String> {
-        let claim = &self.mapping.rooms;
+    /// Returns the rooms as patterns. Unless patterns are allowed, each matches only one name.
+    fn rooms(&mut self) -> Vec<String> {
+        let ClaimNames { rooms: claim, allows_room_patterns: allows_patterns, .. } = self.mapping;
         let mut rooms = if allows_patterns {
             self.list(claim, "rooms", check_room_pattern)
         } else {
@@ -134,8 +210,8 @@ impl<'a> ClaimReader<'a> {
         rooms
     }
 
-    pub(super) fn name(&mut self) -> Option<NodeName> {
-        let claim = &self.mapping.name;
+    fn name(&mut self) -> Option<NodeName> {
+        let claim = self.mapping.name;
         let text = self.optional(claim, "name")?.as_str();
         let name = text
             .filter(|text| text.to_ascii_lowercase().parse::<NodeId>().is_err())
