@@ -22,6 +22,7 @@ pub(crate) mod foreign;
 pub(crate) mod issuers;
 pub(crate) mod leases;
 pub(crate) mod lockouts;
+pub(crate) mod logins;
 pub(crate) mod nodes;
 pub(crate) mod older_schema;
 pub(crate) mod pending;

@@ -7,7 +7,8 @@ use clap::{Args, Subcommand};
 use super::duration;
 use super::operator::ServerArgs;
 
-const SCOPES: [&str; 7] = ["read", "relay-credentials", "invite", "seeds", "nodes", "logs", "admin"];
+const SCOPES: [&str; 9] =
+    ["read", "relay-issue", "relay-quotas", "relay-credentials", "invite", "seeds", "nodes", "logs", "admin"];
 
 /// `meetpoint api-tokens`.
 #[derive(Debug, Args)]

@@ -1,6 +1,7 @@
 //! Verifies passes, the JWTs that an application backend signs to admit a node or to grant a user
 //! relay credentials.
 
+mod binding;
 mod check;
 pub(crate) mod jwks;
 pub(crate) mod keys;
@@ -45,6 +46,7 @@ struct Verified {
     cluster: ClusterId,
     /// The issuer's name in the registry.
     issuer: String,
+    audience: String,
     mapping: ClaimMapping,
     allows_room_patterns: bool,
     claims: Claims,
@@ -87,7 +89,9 @@ impl Service {
         pass: &Pass,
     ) -> Result<Admission, ServiceError> {
         let verified = self.verify(now, Some(cluster), &pass.0).await?;
-        let grant = self.grant(&verified, request.node)?;
+        let grant = self.grant(now, &verified, request.node).await?;
+        self.remember_login(now, &verified, request.node);
+
         let applicant = self.pass_applicant(now, request, grant).await?;
         let request = Arc::clone(&applicant.request);
 
@@ -98,15 +102,12 @@ impl Service {
     }
 
     /// Reads what a pass grants to a node that has proven possession of its key.
-    fn grant(&self, verified: &Verified, node: NodeId) -> Result<Grant, ServiceError> {
+    async fn grant(&self, now: UnixMs, verified: &Verified, node: NodeId) -> Result<Grant, ServiceError> {
         let Verified { cluster, issuer, .. } = verified;
-        let reader = verified.reader();
-        if reader.node() != Some(node) {
-            return Err(bad(reader.binding_error(&format!("this node's ID ({node})"))));
-        }
+        self.check_binding(now, verified, node).await?;
 
         let rules = self.cache.access.rules(*cluster);
-        let pass::Grant { attributes, terms, name, warnings } = reader.grant(rules.as_deref())?;
+        let pass::Grant { attributes, terms, name, warnings } = verified.reader().grant(rules.as_deref())?;
 
         if !warnings.is_empty()
             && let Some(known) =
@@ -166,7 +167,9 @@ impl Service {
     ) -> Result<Admission, ServiceError> {
         let id = self.cluster(cluster.as_str())?.id;
         let verified = self.verify(now, Some(id), &pass.0).await?;
-        let next = self.grant(&verified, node)?.attestation;
+        let next = self.grant(now, &verified, node).await?.attestation;
+        self.remember_login(now, &verified, node);
+
         let admission = self.admission(now, cluster, &presence, next.clone()).await?;
         if self.store.write(move |tx| Box::pin(replace_pass(tx, id, node, next))).await? {
             self.cache.access.changed.send_replace(());
@@ -225,10 +228,11 @@ impl Service {
         }
         pass.jwt.claims.check_times(now.unsigned() / 1000)?;
 
-        let IssuerRow { cluster, name, mapping, .. } = &issuer.row;
+        let IssuerRow { cluster, name, audience, mapping, .. } = &issuer.row;
         Ok(Verified {
             cluster: *cluster,
             issuer: name.clone(),
+            audience: audience.clone(),
             mapping: mapping.clone(),
             allows_room_patterns: issuer.row.allows_room_patterns(),
             claims: pass.jwt.claims,

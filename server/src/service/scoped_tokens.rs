@@ -10,8 +10,10 @@ use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{Service, ServiceError};
-use crate::store::scoped_tokens::{self, ScopedTokenRow};
+use crate::store::scoped_tokens::{self, RELAY_SCOPES_SCHEMA, ScopedTokenRow};
 use crate::store::{StoreError, clusters};
+use crate::types::api_scope::ApiScope;
+use crate::types::warning::Warning;
 use crate::util::clock::UnixMs;
 
 /// The maximum number of tokens, with the expired ones. They are listed in one response.
@@ -61,6 +63,10 @@ impl Service {
         row: ScopedTokenRow,
     ) -> Result<(), ServiceError> {
         self.require_upgraded_servers().await?;
+        if row.scopes.iter().any(|scope| matches!(scope, ApiScope::RelayIssue | ApiScope::RelayQuotas)) {
+            self.require_schema(RELAY_SCOPES_SCHEMA).await?;
+        }
+
         let work = self.store.write(move |tx| {
             Box::pin(async move {
                 let known = scoped_tokens::all(tx).await?;
@@ -83,6 +89,15 @@ impl Service {
             })
         });
         work.await
+    }
+
+    /// Returns a warning if a valid token has the deprecated scope `relay-credentials`.
+    pub(crate) fn scoped_token_warning(&self, now: UnixMs) -> Option<Warning> {
+        let tokens = self.cache.scoped_tokens.0.read();
+        let valid = tokens.values().filter(|row| row.expires_ms.is_none_or(|end| now.0 < end));
+        let mut scopes = valid.flat_map(|row| row.scopes.iter());
+
+        scopes.any(|scope| scope == ApiScope::RelayCredentials).then_some(Warning::WideRelayScope)
     }
 
     /// Deletes a token, which ends its connections.

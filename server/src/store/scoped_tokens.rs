@@ -6,6 +6,9 @@ use super::clusters::ClusterId;
 use super::{Change, StoreError, Tx, Unparsed, bytes, parse_rows, parse_text, with_name};
 use crate::types::api_scope::{Scopes, TokenName};
 
+/// The first data format that supports the scopes `relay-issue` and `relay-quotas`.
+pub(crate) const RELAY_SCOPES_SCHEMA: i64 = 25;
+
 /// A scoped token, without its value.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ScopedTokenRow {
@@ -19,17 +22,19 @@ pub(crate) struct ScopedTokenRow {
     pub(crate) last_used_ms: Option<i64>,
 }
 
-type Raw = (String, Vec<u8>, String, Option<i64>, i64, Option<i64>, Option<i64>);
+type Raw = (String, Vec<u8>, String, Option<i64>, i64, Option<i64>, Option<i64>, bool);
 
 impl TryFrom<Raw> for ScopedTokenRow {
     type Error = Unparsed;
 
     fn try_from(raw: Raw) -> Result<Self, Unparsed> {
-        let (name, digest, scopes, cluster, created_ms, expires_ms, last_used_ms) = raw;
+        let (name, digest, scopes, cluster, created_ms, expires_ms, last_used_ms, predates_quotas) = raw;
+        let scopes = Scopes::from_words(&scopes);
+
         Ok(Self {
             name: parse_text("scoped_tokens.name", &name)?,
             digest: bytes("scoped_tokens.digest", &digest)?,
-            scopes: Scopes::from_words(&scopes),
+            scopes: if predates_quotas { scopes.without_quotas() } else { scopes },
             cluster: cluster.map(ClusterId),
             created_ms,
             expires_ms,
@@ -40,8 +45,8 @@ impl TryFrom<Raw> for ScopedTokenRow {
 
 /// All tokens, also expired ones.
 pub(crate) async fn all(db: &mut SqliteConnection) -> Result<Vec<ScopedTokenRow>, StoreError> {
-    let sql =
-        "SELECT name, digest, scopes, cluster_id, created_ms, expires_ms, last_used_ms FROM scoped_tokens";
+    let sql = "SELECT name, digest, scopes, cluster_id, created_ms, expires_ms, last_used_ms, predates_quotas
+               FROM scoped_tokens";
     let rows: Vec<Raw> = sqlx::query_as(sql).fetch_all(db).await?;
     Ok(parse_rows(rows, |raw: &Raw| with_name("name", &raw.0)))
 }
@@ -75,4 +80,27 @@ pub(crate) async fn note_use(tx: &mut Tx, digest: [u8; 32], at_ms: i64) -> Resul
     let sql = "UPDATE scoped_tokens SET last_used_ms = ? WHERE digest = ?";
     sqlx::query(sql).bind(at_ms).bind(digest.to_vec()).execute(&mut **tx).await?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use sqlx::sqlite::SqlitePoolOptions;
+
+    use crate::store::MIGRATIONS;
+
+    #[tokio::test]
+    async fn only_tokens_from_before_quotas_lose_access_to_them() {
+        for (format, expected) in [(20, "read relay-issue"), (24, "read relay-credentials")] {
+            let pool = SqlitePoolOptions::new().max_connections(1).connect("sqlite::memory:").await.unwrap();
+            MIGRATIONS.run_to(format, &pool).await.unwrap();
+            let history = "UPDATE _sqlx_migrations SET installed_on = '2020-01-01 00:00:00';
+                INSERT INTO scoped_tokens (name, digest, scopes, created_ms)
+                VALUES ('web', zeroblob(32), 'read relay-credentials', 1000 * unixepoch())";
+            sqlx::raw_sql(history).execute(&pool).await.unwrap();
+
+            MIGRATIONS.run(&pool).await.unwrap();
+            let tokens = super::all(&mut pool.acquire().await.unwrap()).await.unwrap();
+            assert_eq!(tokens[0].scopes.words(), expected);
+        }
+    }
 }

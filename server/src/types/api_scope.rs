@@ -10,11 +10,13 @@ use utoipa::ToSchema;
 const MAX_NAME_LEN: usize = 32;
 
 /// A set of operations that an API token is allowed to perform. The `admin` scope includes all
-/// other scopes.
+/// other scopes. `relay-credentials` combines `relay-issue` and `relay-quotas`, and is deprecated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ApiScope {
     Read,
+    RelayIssue,
+    RelayQuotas,
     RelayCredentials,
     Invite,
     Seeds,
@@ -24,12 +26,23 @@ pub(crate) enum ApiScope {
 }
 
 impl ApiScope {
-    const ALL: [Self; 7] =
-        [Self::Read, Self::RelayCredentials, Self::Invite, Self::Seeds, Self::Nodes, Self::Logs, Self::Admin];
+    const ALL: [Self; 9] = [
+        Self::Read,
+        Self::RelayIssue,
+        Self::RelayQuotas,
+        Self::RelayCredentials,
+        Self::Invite,
+        Self::Seeds,
+        Self::Nodes,
+        Self::Logs,
+        Self::Admin,
+    ];
 
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Read => "read",
+            Self::RelayIssue => "relay-issue",
+            Self::RelayQuotas => "relay-quotas",
             Self::RelayCredentials => "relay-credentials",
             Self::Invite => "invite",
             Self::Seeds => "seeds",
@@ -39,14 +52,14 @@ impl ApiScope {
         }
     }
 
-    const fn bit(self) -> u8 {
-        1 << (self as u8)
+    const fn bit(self) -> u16 {
+        1 << (self as u16)
     }
 }
 
 /// A set of scopes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Scopes(u8);
+pub(crate) struct Scopes(u16);
 
 impl Scopes {
     pub(crate) fn of(scopes: impl IntoIterator<Item = ApiScope>) -> Self {
@@ -67,6 +80,14 @@ impl Scopes {
 
     pub(crate) fn iter(self) -> impl Iterator<Item = ApiScope> {
         ApiScope::ALL.into_iter().filter(move |scope| self.0 & scope.bit() != 0)
+    }
+
+    /// Replaces `relay-credentials` with the scope that can only create credentials.
+    pub(crate) fn without_quotas(self) -> Self {
+        Self::of(self.iter().map(|scope| match scope {
+            ApiScope::RelayCredentials => ApiScope::RelayIssue,
+            scope => scope,
+        }))
     }
 
     pub(crate) const fn allow(self, scope: ApiScope) -> bool {

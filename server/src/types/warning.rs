@@ -16,6 +16,10 @@ pub use certificate::CertificateWarning;
 pub use trouble::Trouble;
 pub(crate) use trouble::Troubles;
 
+const WIDE_RELAY_SCOPE: &str = "an API token has the scope `relay-credentials`, so it can also change \
+    quotas and block all relay users; find it with `meetpoint api-tokens list`, and replace it with a token \
+    that has `relay-issue`, or `relay-quotas` if it needs that";
+
 /// A warning for the operator, shown in the log and in the status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -116,6 +120,8 @@ pub enum Warning {
     /// The last attempt to fetch the keys of one of this cluster's issuers failed. The URL and the
     /// cause are omitted, because the status is public.
     IssuerKeysUnavailable(ClusterName),
+    /// An API token has the scope `relay-credentials`, which can also change quotas.
+    WideRelayScope,
     /// The name of the seed that is this server leads to other addresses than this server's.
     SeedElsewhere {
         /// The seed.
@@ -160,6 +166,7 @@ impl Warning {
             Self::SeedDown { .. } => "seed_down",
             Self::IssuerWithoutRules(_) => "issuer_without_rules",
             Self::IssuerKeysUnavailable(_) => "issuer_keys_unavailable",
+            Self::WideRelayScope => "wide_relay_scope",
             Self::SeedElsewhere { .. } => "seed_elsewhere",
         }
     }
@@ -227,6 +234,7 @@ impl fmt::Display for Warning {
             Self::NoRelay(cluster) => no_relay(f, cluster),
             Self::IssuerWithoutRules(cluster) => issuer_without_rules(f, cluster),
             Self::IssuerKeysUnavailable(cluster) => issuer_keys_unavailable(f, cluster),
+            Self::WideRelayScope => f.write_str(WIDE_RELAY_SCOPE),
             Self::RelayPrivate { cluster, ip } => relay_private(f, cluster, *ip),
             Self::SeedDown { cluster, seed, is_unverified } => seed_down(f, cluster, seed, *is_unverified),
             Self::SeedElsewhere { seed, at, external } => seed_elsewhere(f, seed, *at, *external),

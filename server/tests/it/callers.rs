@@ -148,3 +148,18 @@ async fn a_backend_sets_relay_quotas_only_in_its_cluster() {
     }
     server.stop().await.unwrap();
 }
+
+#[tokio::test]
+async fn the_status_warns_while_a_token_has_the_deprecated_relay_scope() {
+    let (server, _dir) = Running::fresh(&FLAGS).await;
+    let has_warning =
+        async || call(Method::GET, "/v1/status").viewer(&server).await.text.contains("wide_relay_scope");
+
+    create(&server, &json!({ "name": "narrow", "scopes": ["relay-issue", "relay-quotas"] })).await;
+    assert!(!has_warning().await);
+    create(&server, &json!({ "name": "wide", "scopes": ["relay-credentials"] })).await;
+    assert!(has_warning().await);
+    call(Method::DELETE, "/v1/scoped-tokens/wide").admin(&server).await;
+    assert!(!has_warning().await);
+    server.stop().await.unwrap();
+}

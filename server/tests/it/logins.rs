@@ -6,8 +6,9 @@ use axum::http::Uri;
 use data_encoding::BASE64URL_NOPAD;
 use ed25519_dalek::{Signer as _, SigningKey};
 use hyper::Method;
+use meetpoint_proto::Code;
 use meetpoint_proto::access::PassTerms;
-use meetpoint_proto::wire::Pass;
+use meetpoint_proto::wire::{ClientMessage, Pass, ServerMessage};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -263,5 +264,40 @@ async fn owner_prefixes_keep_the_users_of_two_issuers_apart() {
     assert_eq!(check(&server, &sign(8, &json!({}))).await["code"], "locked_out");
     assert_eq!(check(&server, &sign(9, &json!({ "iss": "other" }))).await["accepted"], true);
     assert_eq!(get(&format!("{CLUSTER}/nodes")).viewer(&server).await.json()["items"], json!([]));
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_token_without_a_nonce_continues_only_the_login_of_its_node() {
+    let (server, dir) = Running::fresh(&[]).await;
+    put(&server, "issuers/app", json!({ "jwks": jwks(8), "node_claim": "nonce" })).await;
+    let with = |claims: Value| Node { pass: Some(Pass(sign(8, &claims))), ..node() };
+    let refreshed = with(json!({ "sid": "first" }));
+    assert_eq!(refreshed.is_refused(server.info.http).await, Code::BadPass);
+
+    let mut control = with(json!({ "sid": "first", "nonce": node().id() })).joins(server.info.http).await;
+    for (claims, is_accepted) in [
+        (json!({ "sid": "first" }), true),
+        (json!({ "sid": "second" }), false),
+        (json!({}), false),
+        (json!({ "sid": "first", "sub": 43 }), false),
+        (json!({ "sid": "first", "nonce": "another" }), false),
+    ] {
+        control.send(&ClientMessage::Pass { pass: Pass(sign(8, &claims)) }).await;
+        let response = control.until(|message| match message {
+            ServerMessage::Certificate(_) => Some(true),
+            ServerMessage::PassRefused(_) => Some(false),
+            _ => None,
+        });
+        assert_eq!(response.await, is_accepted, "{claims}");
+    }
+    control.send(&ClientMessage::Leave).await;
+    control.until(|message| matches!(message, ServerMessage::Left).then_some(())).await;
+    server.stop().await.unwrap();
+
+    let server = Running::start(config(dir.path(), &[])).await.unwrap();
+    let thief = Node { key: SigningKey::from_bytes(&[2; 32]), ..with(json!({ "sid": "first" })) };
+    assert_eq!(thief.is_refused(server.info.http).await, Code::BadPass);
+    refreshed.joins(server.info.http).await;
     server.stop().await.unwrap();
 }

@@ -1,7 +1,8 @@
 //! Tests that the committed `.sqlx` matches the queries and the migrations. To refresh it:
 //!
 //! ```sh
-//! rm -f .sqlx/* /tmp/registry.db && cat migrations/*.sql | sqlite3 /tmp/registry.db && touch server/src/lib.rs
+//! rm -f .sqlx/* /tmp/registry.db && sqlite3 /tmp/registry.db 'CREATE TABLE _sqlx_migrations (version, installed_on)'
+//! cat migrations/*.sql | sqlite3 /tmp/registry.db && touch server/src/lib.rs
 //! SQLX_OFFLINE=false SQLX_OFFLINE_DIR=$PWD/.sqlx DATABASE_URL=sqlite:/tmp/registry.db cargo check -p meetpoint-server
 //! ```
 

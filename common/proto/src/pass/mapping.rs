@@ -107,8 +107,8 @@ impl<'a> ClaimReader<'a> {
         let hint = match (claim, find(self.payload, claim)) {
             ("nonce", Some(_)) => "; use the ID as the nonce of the login request",
             ("nonce", None) => {
-                ", but is missing; log in with the ID as the nonce (access tokens and some refreshed ID \
-                 tokens have none)"
+                ", but is missing; log in with the ID as the nonce (a token without a nonce is only \
+                 accepted from a node that has used the same login before)"
             }
             (_, Some(_)) => "",
             (_, None) if self.payload["nonce"].is_string() => {

@@ -183,6 +183,7 @@ fn warnings(app: &App, effective: EffectiveNetwork, started: UnixMs) -> Vec<Stat
         .chain(app.access.gate.proxies.warning())
         .chain(app.keys.identity.warnings(UnixMs::now()))
         .chain(app.service.issuer_warnings())
+        .chain(app.service.scoped_token_warning(UnixMs::now()))
         .chain(app.stun.addresses.faults())
         .chain(crate::http::state::missing_relay::warnings(app))
         .collect();

@@ -69,7 +69,7 @@ impl Service {
         }
 
         let node = report.node.ok_or_else(|| bad(reader.binding_error("the node's ID")))?;
-        let grant = self.grant(&verified, node)?;
+        let grant = self.grant(now, &verified, node).await?;
         report.owner.clone_from(&grant.attestation.attributes.owner);
         report.tags.clone_from(&grant.attestation.attributes.tags);
         report.rooms =

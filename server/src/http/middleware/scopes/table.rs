@@ -1,6 +1,8 @@
 //! The table of scopes required by each route.
 
-use crate::types::api_scope::ApiScope::{self, Admin, Invite, Logs, Nodes, Read, RelayCredentials, Seeds};
+use crate::types::api_scope::ApiScope::{
+    self, Admin, Invite, Logs, Nodes, Read, RelayCredentials, RelayIssue, RelayQuotas, Seeds,
+};
 
 /// The prefix that the routes of [`Reach::Cluster`] omit.
 const CLUSTER: &str = "/v1/clusters/{cluster}";
@@ -89,9 +91,14 @@ const GROUPS: &[Group] = &[
         ],
     },
     Group {
-        scopes: &[RelayCredentials],
+        scopes: &[RelayIssue, RelayCredentials],
         reach: Reach::Confined,
-        routes: &[("POST", "/v1/relay/credentials"), ("PUT DELETE", "/v1/relay/quotas/{user}")],
+        routes: &[("POST", "/v1/relay/credentials")],
+    },
+    Group {
+        scopes: &[RelayQuotas, RelayCredentials],
+        reach: Reach::Confined,
+        routes: &[("PUT DELETE", "/v1/relay/quotas/{user}")],
     },
     Group {
         scopes: &[Read, Invite],
@@ -229,6 +236,26 @@ pub(super) fn find(method: &str, path: &str) -> Option<&'static Group> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Tokens outlive releases, so a route that is added to their scope gives them a permission
+    /// that their creator never granted. Put such a route into a new scope instead.
+    #[test]
+    fn no_scope_gains_a_route() {
+        let mut granted = std::collections::BTreeSet::new();
+        for group in GROUPS {
+            let prefix = if group.reach == Reach::Cluster { "..." } else { "" };
+            for scope in group.scopes.iter().filter(|scope| **scope != Admin) {
+                for (methods, path) in group.routes {
+                    let line = |method| format!("{} {method} {prefix}{path}", scope.as_str());
+                    granted.extend(methods.split(' ').map(line));
+                }
+            }
+        }
+
+        let released = include_str!("released_routes.txt").lines().map(str::to_owned).collect();
+        let changed: Vec<_> = granted.symmetric_difference(&released).collect();
+        assert!(changed.is_empty(), "these routes differ from released_routes.txt: {changed:#?}");
+    }
 
     #[test]
     fn a_new_route_inherits_no_scope() {
