@@ -164,8 +164,8 @@ pub(crate) enum ServiceError {
         "this node's owner and tags are set by its pass; change them in the backend that issues the pass"
     )]
     AttributesOfPass,
-    #[error("the cluster has reached its maximum number of {0}")]
-    TooMany(&'static str),
+    #[error("the cluster has reached its maximum number of {0} (limit {1})")]
+    TooMany(&'static str, usize),
     #[error("some servers may be running an older Meetpoint version that would not enforce this setting")]
     OlderServers,
     #[error("static relay user not found")]
@@ -282,7 +282,7 @@ impl ServiceError {
             Self::KnownIssuer => (P::KnownIssuer, None),
             Self::NoRules => (P::NoRules, None),
             Self::AttributesOfPass => (P::Invalid, None),
-            Self::TooMany(_) => (P::ClusterFull, None),
+            Self::TooMany(..) => (P::ClusterFull, None),
             Self::OlderServers => (P::OlderServers, None),
             Self::UnknownRelayUser => (P::UnknownRelayUser, None),
             Self::UnknownRelaySecret => (P::UnknownRelaySecret, None),

@@ -109,7 +109,7 @@ impl Service {
                     return Err(ServiceError::KnownIssuer);
                 }
                 if others.iter().filter(|other| other.cluster == row.cluster).count() >= MAX_ISSUERS {
-                    return Err(ServiceError::TooMany("issuers"));
+                    return Err(ServiceError::TooMany("issuers", MAX_ISSUERS));
                 }
                 issuers::put(tx, &row).await?;
                 let detail = json!({

@@ -50,7 +50,7 @@ impl Service {
                     return Ok(());
                 }
                 if tx.exceeds(LimitedRows::Lockouts(cluster.id), MAX_LOCKOUTS).await? {
-                    return Err(ServiceError::TooMany("lockouts"));
+                    return Err(ServiceError::TooMany("lockouts", MAX_LOCKOUTS as usize));
                 }
                 record(tx, now, &actor, Action::UserLock, &target, json!({})).await
             })

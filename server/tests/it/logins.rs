@@ -89,7 +89,7 @@ async fn id_tokens_survive_moved_keys_and_a_restart_during_an_outage() {
         assert_eq!(put(&server, "issuers/login", body).await.json()["issuer"], issuer);
     }
 
-    let mut claims = json!({ "iss": issuer, "aud": ["api", "web"], "name": "Ann" });
+    let mut claims = json!({ "iss": issuer, "aud": ["api", "web"], "azp": "web", "name": "Ann" });
     assert!(check(&server, &sign(8, &claims)).await["reason"].as_str().unwrap().contains("`nonce`"));
 
     claims["nonce"] = json!(node().id());
@@ -230,8 +230,31 @@ async fn a_token_without_an_audience_needs_an_unambiguous_issuer() {
     put(&server, "issuers/app", json!({ "jwks": jwks(8) })).await;
     assert_eq!(check(&server, &pass).await["accepted"], true);
 
-    put(&server, "issuers/second", json!({ "jwks": jwks(8), "issuer": "app", "audience": "other" })).await;
+    let second = json!({ "jwks": jwks(8), "issuer": "app", "audience": "other" });
+    assert!(put(&server, "issuers/second", second).await.text.contains("without `aud`"));
     assert_eq!(check(&server, &pass).await["accepted"], false);
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn an_id_token_with_several_audiences_must_be_for_the_registered_client() {
+    let (server, _dir) = Running::fresh(&[]).await;
+    put(&server, "issuers/app", json!({ "jwks": jwks(8), "audience": "game", "node_claim": "nonce" })).await;
+
+    for (client, is_accepted) in [(Some("game"), true), (Some("wiki"), false), (None, false)] {
+        let pass = sign(8, &json!({ "aud": ["wiki", "game"], "azp": client, "nonce": node().id() }));
+        assert_eq!(check(&server, &pass).await["accepted"], is_accepted, "{client:?}");
+    }
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_provider_can_publish_many_keys() {
+    let (server, _dir) = Running::fresh(&[]).await;
+    let keys: Vec<_> = (1..=100).map(|signer| jwks(signer)["keys"][0].clone()).collect();
+
+    put(&server, "issuers/app", json!({ "jwks": { "keys": keys } })).await;
+    assert_eq!(check(&server, &sign(100, &json!({}))).await["accepted"], true);
     server.stop().await.unwrap();
 }
 

@@ -10,11 +10,11 @@ use serde_json::Value;
 use super::signature;
 use crate::store::issuers::IssuerKey;
 
-/// The most keys of an issuer. A pass without a `kid` is tried with each.
-const MAX_KEYS: usize = 16;
+/// The maximum number of keys of an issuer. Some providers keep all their earlier keys published.
+const MAX_KEYS: usize = 256;
 /// The remedy for keys that can't be used.
 const EXPECTED: &str =
-    "expected 1 to 16 public signing keys of type Ed25519, P-256, P-384 or RSA (2048 to 8192 bits)";
+    "expected 1 to 256 public signing keys of type Ed25519, P-256, P-384 or RSA (2048 to 8192 bits)";
 /// Each algorithm's `AlgorithmIdentifier` in DER (RFC 8410, RFC 5480, RFC 3279).
 const IDENTIFIERS: [(Algorithm, &[u8]); 4] = [
     (Algorithm::EdDSA, b"\x30\x05\x06\x03\x2b\x65\x70"),

@@ -8,6 +8,9 @@ use crate::service::{Issuer, ServiceError};
 use crate::store::clusters::ClusterId;
 use crate::store::issuers::{IssuerKey, IssuerRow};
 
+/// Limits the cost of a pass that has no `kid`.
+const MAX_KEYS_TRIED: usize = 16;
+
 /// A well-formed pass with a supported algorithm.
 pub(super) struct Unverified<'a> {
     pub(super) jwt: Jwt<'a>,
@@ -50,10 +53,18 @@ impl<'a> Unverified<'a> {
             // If the token lists several registered clients, prefer the one that requested it.
             let found =
                 named.filter(|known| aud.contains(&known.row.audience)).min_by_key(|known| !is_client(known));
-            return found.ok_or_else(|| {
+            let found = found.ok_or_else(|| {
                 bad("`aud` does not match the issuer's audience (meetpoint:CLUSTER by default); for an ID \
                      token, add the issuer with --audience CLIENT_ID")
-            });
+            })?;
+
+            // Another client chooses its own nonces, so it could join as any of its users (OpenID
+            // Connect Core, section 3.1.3.7).
+            if found.row.mapping.node == "nonce" && aud.len() > 1 && !is_client(found) {
+                return Err(bad("the token has several audiences, and `azp` is not the issuer's audience; \
+                                use an ID token that was requested by the registered client"));
+            }
+            return Ok(found);
         }
 
         // Cognito and Clerk identify the client instead of an audience. The `node` claim shows that
@@ -72,6 +83,8 @@ impl<'a> Unverified<'a> {
         let kid = &self.jwt.kid;
         keys.iter()
             .filter(|key| kid.is_none() || key.kid.is_none() || key.kid == *kid)
+            .filter(|key| signature::supports(key, self.algorithm))
+            .take(MAX_KEYS_TRIED)
             .any(|key| signature::verify(&self.jwt, self.algorithm, key))
     }
 

@@ -325,6 +325,7 @@ pub(crate) async fn put(
 
     let is_target = |known: &&Issuer| known.row.cluster == cluster.id && known.row.name == name;
     let resets = app.service.issuers().iter().find(is_target).map(|old| body.reset_warnings(&old.row, &row));
+    let ambiguity = ambiguity_warning(&app.service.issuers(), &row);
     app.service.put_issuer(UnixMs::now(), actor, &cluster, row).await?;
 
     let all = app.service.issuers();
@@ -333,7 +334,22 @@ pub(crate) async fn put(
 
     let mut view = IssuerView::new(saved, &all);
     view.warnings.extend(resets.unwrap_or_default());
+    view.warnings.extend(ambiguity);
     Ok(Json(view))
+}
+
+/// Warns if saving an issuer invalidates the passes without `aud` that another one accepts. The
+/// other issuer may belong to another cluster, so it is not identified.
+fn ambiguity_warning(known: &[Issuer], new: &IssuerRow) -> Option<String> {
+    let mut same = known.iter().map(|known| &known.row).filter(|row| row.issuer == new.issuer);
+    let only = same.next().filter(|_| same.next().is_none())?;
+    let is_replaced = only.cluster == new.cluster && only.name == new.name;
+
+    (!is_replaced && only.audience.starts_with("meetpoint:")).then(|| {
+        "another issuer on this server has the same `iss`, so passes without `aud` are now rejected by \
+         both; add `aud` to the passes, or set each issuer's --audience to its client ID"
+            .to_owned()
+    })
 }
 
 /// Remove an issuer
