@@ -17,8 +17,11 @@ const SCHEMES: &[(&str, Option<u16>)] = &[
     ("capacitor", None),
     ("chrome-extension", None),
     ("moz-extension", None),
+    ("safari-web-extension", None),
     ("tauri", None),
 ];
+/// Firefox and Safari give each installation of an extension a random host.
+const RANDOM_HOST_SCHEMES: [&str; 2] = ["moz-extension", "safari-web-extension"];
 /// Development servers use these hosts interchangeably.
 const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
@@ -37,7 +40,7 @@ pub struct OriginError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Parts {
     scheme: &'static str,
-    /// Starts with `*.` to match all subdomains.
+    /// Starts with `*.` to match all subdomains, or is `*` to match all extensions.
     host: String,
     port: Port,
 }
@@ -63,6 +66,14 @@ impl OriginPattern {
         };
 
         host_matches && origin.scheme == allowed.scheme && [origin.port, Port::Any].contains(&allowed.port)
+    }
+}
+
+/// Returns the narrowest pattern that allows this origin for all of its users.
+pub(crate) fn suggested_pattern(origin: &str) -> String {
+    match origin.split_once("://") {
+        Some((scheme, _)) if RANDOM_HOST_SCHEMES.contains(&scheme) => format!("'{scheme}://*'"),
+        _ => origin.to_owned(),
     }
 }
 
@@ -106,7 +117,10 @@ impl Parts {
             _ => (authority, Port::Default),
         };
 
-        let parts = Self { scheme, host: parse_host(host)?, port };
+        let is_any_extension = host == "*" && RANDOM_HOST_SCHEMES.contains(&scheme);
+        let host = if is_any_extension { host.to_owned() } else { parse_host(host)? };
+
+        let parts = Self { scheme, host, port };
         match path {
             "" | "/" => Ok(parts),
             _ => Err(format!("an origin cannot contain a path or a query; use {parts}")),
@@ -176,3 +190,23 @@ impl fmt::Display for OriginError {
 }
 
 impl std::error::Error for OriginError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extensions_with_random_origins_can_be_allowed_without_allowing_websites() {
+        for scheme in RANDOM_HOST_SCHEMES {
+            let origin = format!("{scheme}://6F9619FF-8B86-4011-B42D-00C04FC964FF");
+            let pattern: OriginPattern = suggested_pattern(&origin).trim_matches('\'').parse().unwrap();
+
+            assert_eq!(pattern.to_string(), format!("{scheme}://*"));
+            assert!(pattern.matches(&origin));
+            assert!(!pattern.matches("https://example.org") && !pattern.matches("null"));
+        }
+        for pattern in ["https://*", "chrome-extension://*"] {
+            pattern.parse::<OriginPattern>().unwrap_err();
+        }
+    }
+}

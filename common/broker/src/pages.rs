@@ -182,13 +182,14 @@ fn origin_error(cluster: &ClusterConfig, origin: Option<&str>) -> Refusal {
         return Refusal { hint: hint.to_owned(), ..refusal };
     };
 
+    let pattern = crate::origin::suggested_pattern(origin);
     let remedy = if origin.contains('*') || origin.parse::<OriginPattern>().is_err() {
         "load the page from a web server such as http://localhost, not from a file or in a sandboxed frame"
             .to_owned()
     } else if cluster.name.as_str() == "default" {
-        format!("ask the operator to run `meetpoint origins add {origin}`")
+        format!("ask the operator to run `meetpoint origins add {pattern}`")
     } else {
-        format!("ask the operator to run `meetpoint origins add {origin} --cluster {}`", cluster.name)
+        format!("ask the operator to run `meetpoint origins add {pattern} --cluster {}`", cluster.name)
     };
     let hint = format!("the cluster does not allow web pages from the origin {origin}; {remedy}");
     Refusal { hint, ..refusal.detail(origin) }
