@@ -112,11 +112,18 @@ function compare(a, b) {
   return typeof a === 'number' && typeof b === 'number' ? a - b : String(a).localeCompare(String(b), undefined, { numeric: true });
 }
 
+/** Removes control characters, and marks every possible start of a cell that could be a formula. */
+function disarm(text) {
+  const printable = text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, '\ufffd');
+  // Where semicolons separate cells, quotes only protect the first column.
+  return printable.replace(/(^|;)(?=[\s"]*[=+\-@])/g, "$1'");
+}
+
 /** Hands the rows to the browser as a file for spreadsheets (RFC 4180). */
 function save(label, columns, rows) {
   const field = (value) => {
     // A spreadsheet would run text that begins like a formula. Nodes choose their names.
-    const text = typeof value === 'string' ? value.replace(/^[=+\-@\t\r]/, "'$&") : String(value === undefined || value === null ? '' : Number(value.toFixed(3)));
+    const text = typeof value === 'string' ? disarm(value) : String(value === undefined || value === null ? '' : Number(value.toFixed(3)));
     // In some locales, a semicolon also separates cells.
     return /[",;\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
   };

@@ -74,7 +74,13 @@ pub(crate) fn show(server: &ServerArgs, value: &Value, text: impl FnOnce() -> St
 
 /// Prints a value as JSON, or as text, for commands without a server.
 fn print(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
-    if as_json { output::print(value) } else { output::print(text().trim_end()) }
+    if as_json {
+        return output::print(value);
+    }
+
+    // Users choose many of the names in these texts.
+    let lines: Vec<_> = text().trim_end().split('\n').map(printable).collect();
+    output::print(lines.join("\n"))
 }
 
 /// An optional field for people.

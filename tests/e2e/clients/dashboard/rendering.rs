@@ -324,7 +324,7 @@ fn refused_nodes_are_shown_with_reason_and_remedy() {
 const EXPORT_SCRIPT: &str = r#"(async () => {
   const { table } = await import('/dashboard/table.js');
   const list = table('Names', [{ title: 'Name', cell: (row) => row[0], value: (row) => row[0] }, { title: 'RTT', unit: 'ms', cell: (row) => row[1], value: (row) => row[1] }], '');
-  list.show([['=1+1', 9], ['b, "c"', 10.00049], ['none', undefined]]);
+  list.show([['=1+1', 9], ['b, "c"', 10.00049], ['none', undefined], ['x;=1;\u202e', 1]]);
   const head = list.element.querySelectorAll('th')[1];
   head.firstChild.click();
   head.firstChild.click();
@@ -341,7 +341,7 @@ fn tables_are_sorted_and_saved_for_spreadsheets() {
     }
     let (server, _dir) = server();
     let mut page = open(serve(Cluster::of(1), server.http));
-    let file = "Name,RTT (ms)\r\nnone,\r\n\"b, \"\"c\"\"\",10\r\n'=1+1,9\r\n";
+    let file = "Name,RTT (ms)\r\nnone,\r\n\"b, \"\"c\"\"\",10\r\n'=1+1,9\r\n\"x;'=1;\u{fffd}\",1\r\n";
     assert_eq!(page.eval(EXPORT_SCRIPT), json!(["descending", file]));
 }
 
