@@ -120,7 +120,9 @@ typedef enum meetpoint_close_reason {
     /* The peer has no record of the connection, usually because it gave up during an outage. */
     MEETPOINT_REASON_RESET = 14,
     /* Unread data used up the receive budget of one side. */
-    MEETPOINT_REASON_OVER_BUDGET = 15
+    MEETPOINT_REASON_OVER_BUDGET = 15,
+    /* This node verifies its peers, and the peer's pass has expired. */
+    MEETPOINT_REASON_PEER_PASS_EXPIRED = 16
 } meetpoint_close_reason;
 
 typedef struct meetpoint_node meetpoint_node;
@@ -191,6 +193,8 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  * - Server: `server` (a URL), `seed` (NAME@HOST:PORT), `cluster`, `fingerprint`, `proxy`
  * - Certificates in PEM format to trust instead of those of the system: `root_certificates`
  * - Identity: `key`, `key_file`, `membership`
+ * - Verification of peers: `trust_issuer` (an Ed25519 public key in PEM format), `trust_peer`
+ *   (NAME=ID). With either one, the node rejects all other peers.
  * - Description: `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE)
  * - Network: `node_addr` (IP:PORT), `udp_addr` (IP:PORT), `network_type`, `expect_network`
  * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`, `queue_connections`,

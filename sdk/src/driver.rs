@@ -11,6 +11,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use meetpoint_agent::{Agent, DataLoss, Ended, Input, Power, Socket, Trial};
 use meetpoint_io::time::{MissedTickBehavior, interval, sleep_until};
+use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::{Pass, ServerMessage};
 use meetpoint_proto::{NodeId, Timers, addr};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -74,6 +75,9 @@ const TRIAL_QUEUE: usize = 4;
 
 /// The maximum number of `connect` calls that wait for a head start. Further calls get none.
 const MAX_HEAD_START_CALLERS: usize = 64;
+
+/// Further rejections of untrusted peers are logged at the debug level.
+const REJECTION_WARNINGS_PER_MINUTE: u32 = 20;
 
 /// Datagrams handled in one turn, before other inputs have theirs.
 const STUN_BATCH: usize = 32;
@@ -173,6 +177,7 @@ pub(crate) struct Driver {
     fetched: mpsc::Receiver<Result<Pass, String>>,
     /// The error of the latest attempt to fetch a pass, if it failed.
     pass_error: Option<String>,
+    rejection_warnings: FixedWindow,
     /// `None` once the router's mapping is being removed.
     portmap: Option<PortMap>,
     wants_port_mapping: bool,
@@ -225,6 +230,7 @@ impl Driver {
             rooms_due: None,
             passes,
             pass_error: None,
+            rejection_warnings: FixedWindow::new(REJECTION_WARNINGS_PER_MINUTE, Duration::from_secs(60)),
             fetched,
             portmap: Some(portmap),
             wants_port_mapping: false,
@@ -668,6 +674,7 @@ impl Driver {
     fn clock_set(&mut self) {
         tracing::info!("detected system sleep or a clock change; requesting server time");
         self.refresh_interfaces();
+        self.parts.agent.set_local_time(Instant::now(), crate::clock::unix_ms());
         self.feed(Input::ClockSet);
     }
 

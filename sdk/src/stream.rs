@@ -261,7 +261,9 @@ impl Node {
 fn kind_of(error: &ConnectError) -> io::ErrorKind {
     match error {
         ConnectError::Refused(refusal) if refusal.code == Code::NoPath => io::ErrorKind::HostUnreachable,
-        ConnectError::Refused(refusal) if refusal.code == Code::AccessDenied => {
+        ConnectError::Refused(refusal)
+            if matches!(refusal.code, Code::AccessDenied | Code::UntrustedPeer) =>
+        {
             io::ErrorKind::PermissionDenied
         }
         ConnectError::Handshake(HandshakeError::NoPath) => io::ErrorKind::HostUnreachable,

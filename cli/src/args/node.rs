@@ -157,6 +157,24 @@ pub(crate) struct NodeArgs {
         help_heading = heading::NETWORK
     )]
     pub(crate) max_peers: Option<u32>,
+    /// Accept only peers that have a pass from the Ed25519 public key in this PEM file.
+    ///
+    /// The node takes their names, owners, tags and rooms from the pass instead of the server. Can
+    /// be repeated, and combined with --trust-peer.
+    #[arg(long, env = "MEETPOINT_TRUST_ISSUER", value_name = "FILE", help_heading = heading::JOIN)]
+    pub(crate) trust_issuer: Vec<PathBuf>,
+    /// Accept only this peer, and identify it by its key instead of the server's name for it.
+    ///
+    /// Can be repeated, and combined with --trust-issuer.
+    #[arg(
+        long,
+        env = "MEETPOINT_TRUST_PEER",
+        value_name = "NAME=ID",
+        value_delimiter = ',',
+        value_parser = pinned_peer,
+        help_heading = heading::JOIN
+    )]
+    pub(crate) trust_peer: Vec<(String, meetpoint::NodeId)>,
     /// Cluster to join.
     ///
     /// Defaults to the cluster in the audience of the pass, or else to `default`.
@@ -372,6 +390,12 @@ fn text_of(error: impl std::error::Error) -> String {
 }
 
 /// The lifetime of a port mapping.
+fn pinned_peer(text: &str) -> Result<(String, meetpoint::NodeId), String> {
+    let (peer, id) = text.split_once('=').ok_or("expected NAME=ID")?;
+    let id = id.trim().parse().map_err(|error| format!("invalid node ID: {error}"))?;
+    Ok((peer.to_owned(), id))
+}
+
 fn lease(text: &str) -> Result<Duration, String> {
     let lease = duration::parse(text)?;
     let fits = (Duration::from_secs(4)..=Duration::from_secs(24 * 3600)).contains(&lease);

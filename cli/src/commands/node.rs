@@ -153,7 +153,15 @@ pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
     if let Some(membership) = args.membership_file.as_deref().map(membership::read).transpose()?.flatten() {
         builder = builder.membership(membership);
     }
-    Ok(describe(builder, args))
+    Ok(describe(trust(builder, args)?, args))
+}
+
+/// Adds the settings with which the node verifies its peers.
+fn trust(mut builder: meetpoint::Builder, args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
+    for file in &args.trust_issuer {
+        builder = builder.trust_issuer(secret_file::read("--trust-issuer", file)?);
+    }
+    Ok(args.trust_peer.iter().fold(builder, |builder, (name, id)| builder.trust_peer(name, *id)))
 }
 
 /// Adds the sources of `--discover`.

@@ -95,8 +95,17 @@ impl Broker {
         pass: Option<PassTerms>,
     ) {
         if let Some(presence) = self.presence_mut(conn) {
+            let previous = presence.access.standing.pass_for_peers();
             presence.access.standing.pass = pass;
-            return self.update_member(now, conn, attributes);
+            let is_renewed = presence.access.standing.pass_for_peers() != previous;
+
+            self.update_member(now, conn, attributes);
+            if is_renewed {
+                // Peers that verify this node stop trusting it when their copy of the pass expires.
+                self.describe_in_rooms(now, conn);
+                self.announce(conn);
+            }
+            return;
         }
         if let Some(state) = self.conns.get_mut(&conn) {
             state.attestation = Some(Box::new(Attestation { attributes, pass }));

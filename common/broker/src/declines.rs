@@ -1,4 +1,4 @@
-//! Notifies a requester that its peer has no capacity for an introduction.
+//! Notifies a requester that its peer has declined an introduction, or has no capacity for it.
 //!
 //! The notice is an ordinary `connect_failed` message, so older nodes understand it too.
 
@@ -43,7 +43,7 @@ impl Broker {
     /// Removes a ticket that one of its two nodes has declined.
     pub(crate) fn handle_decline(&mut self, conn: ConnId, ticket: TicketId, code: Code) {
         let refusal = match code {
-            Code::MaxPeers => Refusal::new(code),
+            Code::MaxPeers | Code::UntrustedPeer => Refusal::new(code),
             Code::TooManyIntroductions => Refusal::new(code).retry_after_ms(RETRY_DELAY_MS),
             _ => return,
         };

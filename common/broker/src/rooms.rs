@@ -24,7 +24,7 @@ use crate::state::RoomEntry;
 use crate::{Broker, millis};
 
 /// A page of members ends after this size, because a connection's buffers do not shrink. One
-/// member has at most 12 KiB.
+/// member has at most 14 KiB.
 const PAGE_BYTES: usize = 16 << 10;
 
 impl Broker {
@@ -141,8 +141,13 @@ impl Broker {
         let standing = &mut presence.access.standing;
         standing.former_rooms.remove(room);
         let has_entered = standing.rooms.insert(room.to_owned());
-        let attributes = standing.subject.attributes().clone();
-        let member = RoomMember { id: presence.node, name: presence.name.to_string(), attributes, metadata };
+        let member = RoomMember {
+            id: presence.node,
+            name: presence.name.to_string(),
+            attributes: standing.subject.attributes().clone(),
+            metadata,
+            pass: standing.pass_for_peers(),
+        };
         let json = encode(&member);
         let members = cluster.access.rooms.entry(room.to_owned()).or_default();
         let is_news = members.remove(&conn).is_none_or(|entry| entry.json != json);

@@ -328,6 +328,10 @@ codes! {
     /// One of the two nodes has reached its maximum number of peers.
     MaxPeers = "max_peers",
         "the peer has reached its `max_peers` limit; try again later, or raise `max_peers` on the peer";
+    /// One of the two nodes verifies its peers, and could not verify the other.
+    UntrustedPeer = "untrusted_peer",
+        "the peer does not trust this node; add this node's key to the peer's `trust_peer` setting, or \
+         join with a pass (JWT) that its `trust_issuer` setting accepts. The peer's log has the reason";
 }
 
 impl Code {

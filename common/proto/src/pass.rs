@@ -5,6 +5,7 @@
 
 mod jwt;
 mod mapping;
+mod peer;
 
 use data_encoding::BASE64;
 use serde_json::Value;
@@ -13,6 +14,7 @@ use thiserror::Error;
 use crate::{ClusterName, NodeId, NodeName};
 pub use jwt::{Claims, Jwt, check_expiry, decode};
 pub use mapping::{ClaimNames, ClaimReader, Grant};
+pub use peer::{MAX_PEER_PASS_BYTES, PeerClaims};
 
 /// The reason why a pass is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

@@ -222,12 +222,12 @@ pub enum ClientMessage {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         rtt_us: Option<u32>,
     },
-    /// The node has no capacity for an introduction. Only for servers from [`IGNORES_NEW_TYPES`]
-    /// on.
+    /// The node has no capacity for an introduction, or does not trust the peer. Only for servers
+    /// from [`IGNORES_NEW_TYPES`] on.
     Decline {
         /// The ticket of the introduction.
         ticket: TicketId,
-        /// Either [`Code::MaxPeers`] or [`Code::TooManyIntroductions`].
+        /// [`Code::MaxPeers`], [`Code::TooManyIntroductions`] or [`Code::UntrustedPeer`].
         code: Code,
     },
     /// The last connection to a peer is closed, and its path given up. Only for servers from [`IGNORES_NEW_TYPES`] on.
@@ -687,6 +687,9 @@ pub struct PeerInfo {
     /// connections. Absent for nodes of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<u32>,
+    /// The member's pass, if it is marked for verification by peers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pass: Option<Pass>,
 }
 
 /// Why a frame is not a message.

@@ -7,6 +7,7 @@
 //!
 //! * `membership` applies the server's welcome message and gathers the node's candidates.
 //! * `access` tracks each peer's permissions and how passes (JWTs) and rooms affect them.
+//! * `verification` checks the identity of peers without trusting the server.
 //! * `sites` orders the STUN servers and relays by preference.
 //! * `peers` handles introductions (the server's instructions for reaching a peer) and the outputs
 //!   of the path state machines.
@@ -42,6 +43,7 @@ mod rendezvous;
 mod requests;
 mod sites;
 mod stale_socket;
+mod verification;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -103,6 +105,7 @@ enum Timer {
     Detours,
     Offers,
     Pass,
+    PeerPasses,
     Rooms,
     Power,
 }
@@ -428,6 +431,7 @@ impl Agent {
                 Timer::Detours => self.look_for_detours(now),
                 Timer::Offers => self.send_offers(now),
                 Timer::Pass => self.control.renew_pass(&mut self.env, now),
+                Timer::PeerPasses => self.expire_passes(now),
                 Timer::Power => self.power_timeout(now),
                 Timer::Rooms => self.rooms.handle_timeout(&mut self.env, now),
             }
@@ -475,6 +479,9 @@ impl Agent {
         self.timers.set(Timer::Leases, self.leases.poll_timeout());
         self.timers.set(Timer::Pass, self.control.pass_due());
         self.timers.set(Timer::Rooms, self.rooms.poll_timeout());
+        if let Some(verifier) = &self.env.verifier {
+            self.timers.set(Timer::PeerPasses, verifier.poll_timeout(now));
+        }
     }
 
     /// Acts on the outputs of the NAT machine.
@@ -579,7 +586,7 @@ impl Agent {
                 self.watch_all_permits();
             }
             ServerMessage::Permit { peer, permit } if self.is_at_home() => {
-                self.set_permit(now, peer, *permit);
+                self.on_permit(now, peer, *permit);
             }
             ServerMessage::Room { room, update: RoomUpdate::Left(id), is_final: true, .. } => {
                 self.rooms.on_final_departure(&mut self.env, &room, id);
@@ -594,8 +601,9 @@ impl Agent {
         }
     }
 
-    /// Passes a peer on to the application, unless its name is invalid: names are shown to people.
+    /// Passes a peer on to the application, unless it is not trusted or has an invalid name.
     fn peer(&mut self, now: Instant, peer: PeerInfo) {
+        let Some(peer) = self.verified_entry(now, peer) else { return };
         let Ok(name) = peer.name.parse::<NodeName>() else {
             self.env.counters.control_refused += 1;
             return;

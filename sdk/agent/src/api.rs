@@ -714,6 +714,15 @@ pub enum Event {
     PeerRemoved(NodeId),
     /// A peer to which there may be a path was introduced again, under another name.
     PeerRenamed(NodeId),
+    /// An introduced peer or a member of a room could not be verified.
+    PeerRejected {
+        /// The peer.
+        id: NodeId,
+        /// Why it is not trusted.
+        reason: String,
+    },
+    /// The pass of a verified peer has expired. Its path is closed next.
+    PeerExpired(NodeId),
     /// The control connection is lost, or there was none; the agent tries again by itself, maybe elsewhere.
     Disconnected {
         /// The server's refusal, if it sent one.

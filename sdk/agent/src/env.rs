@@ -19,6 +19,7 @@ use crate::counters::Counters;
 use crate::keepalive::Keepalive;
 use crate::route::Route;
 use crate::stun::TransactionId;
+use crate::trust::Verifier;
 pub(crate) use quiet::QuietPeriod;
 
 /// The environment that all parts of the agent share.
@@ -37,6 +38,8 @@ pub(crate) struct Env {
     pub(crate) route: Route,
     /// The pass for the next hello, if the node joins by passes.
     pub(crate) pass: Option<Pass>,
+    /// Set if the node verifies its peers instead of trusting the server.
+    pub(crate) verifier: Option<Verifier>,
     /// The cluster has access rules, as its home server has last said.
     pub(crate) has_rules: bool,
     /// Whether the node's owner has exhausted the daily relay quota.
@@ -106,6 +109,7 @@ impl Env {
             double_nat: None,
             route: Route::default(),
             pass: None,
+            verifier: None,
             has_rules: false,
             is_over_relay_quota: false,
             relay_limit: None,

@@ -81,6 +81,7 @@ mod stun;
 mod synthetic;
 #[cfg(test)]
 mod testing;
+mod trust;
 
 pub use agent::{Agent, Serving};
 pub use api::{
@@ -93,3 +94,4 @@ pub use netcheck::{NatCheck, NatCheckStep};
 pub use path::{Forbidden, Plan, plan};
 pub use route::ends_route;
 pub use synthetic::{SyntheticAddr, TAIL_LEN};
+pub use trust::TrustAnchors;

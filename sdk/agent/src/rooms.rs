@@ -13,7 +13,7 @@ use meetpoint_proto::wire::{
 use meetpoint_proto::{Code, NodeId, NodeName};
 use web_time::{Duration, Instant};
 
-use crate::api::{Output, RoomNews};
+use crate::api::{Event, Output, RoomNews};
 use crate::env::Env;
 use crate::small::{SmallMap, SmallSet};
 
@@ -45,6 +45,8 @@ struct Room {
     /// A pass was fetched because the server refused this room.
     has_fresh_pass: bool,
     members: SmallMap<NodeId, RoomMember>,
+    /// When the pass of each verified member expires.
+    expiries: SmallMap<NodeId, u64>,
     /// The members that the server has not named since the node entered again.
     missing: SmallSet<NodeId>,
 }
@@ -95,20 +97,44 @@ impl Room {
         may_help && !self.has_fresh_pass && !self.is_removed(code)
     }
 
-    fn add(&mut self, env: &mut Env, member: RoomMember) {
+    fn add(&mut self, env: &mut Env, now: Instant, mut member: RoomMember) {
         let fits = self.members.len() < MAX_MEMBERS || self.members.contains_key(&member.id);
         if !fits || member.name.parse::<NodeName>().is_err() {
             env.counters.control_refused += 1;
             return;
         }
+
         self.missing.remove(&member.id);
+        if let Err(reason) = self.verify(env, now, &mut member) {
+            env.event(Event::PeerRejected { id: member.id, reason });
+            return self.remove(env, member.id);
+        }
+
         if self.members.get(&member.id) != Some(&member) {
             self.members.insert(member.id, member.clone());
             self.tell(env, RoomNews::Joined(Box::new(member)));
         }
     }
 
+    /// Takes the member's identity from its pass, if this node verifies its peers.
+    fn verify(&mut self, env: &mut Env, now: Instant, member: &mut RoomMember) -> Result<(), String> {
+        let pass = member.pass.take();
+        let Some(verifier) = &mut env.verifier else { return Ok(()) };
+
+        let claims = verifier.verify(now, member.id, pass.as_ref())?;
+        if !claims.terms.has_room(&self.name) {
+            return Err(format!("its pass (JWT) does not include the room {:?}", self.name));
+        }
+
+        member.name = claims.name.to_string();
+        member.attributes = claims.attributes;
+        verifier.watch(now, claims.terms.until_unix_s);
+        self.expiries.insert(member.id, claims.terms.until_unix_s);
+        Ok(())
+    }
+
     fn remove(&mut self, env: &mut Env, id: NodeId) {
+        self.expiries.remove(&id);
         if self.members.remove(&id).is_some() {
             self.tell(env, RoomNews::Left(id));
         }
@@ -134,6 +160,7 @@ impl Rooms {
             stay: None,
             has_fresh_pass: false,
             members: SmallMap::default(),
+            expiries: SmallMap::default(),
             missing: SmallSet::default(),
         };
         if self.rooms.len() >= MAX_ROOMS_PER_NODE {
@@ -205,7 +232,7 @@ impl Rooms {
         let is_meant = |room: &&mut Room| room.name == name && room.state != State::NoServer;
         let Some(room) = self.rooms.iter_mut().find(is_meant) else { return };
         match update {
-            RoomUpdate::Joined(members) => members.into_iter().for_each(|member| room.add(env, member)),
+            RoomUpdate::Joined(members) => members.into_iter().for_each(|member| room.add(env, now, member)),
             RoomUpdate::Left(id) => room.remove(env, id),
             RoomUpdate::Exited => env.counters.control_refused += 1,
             RoomUpdate::Entered => room.entered(env, now, receipt),
@@ -231,6 +258,19 @@ impl Rooms {
         {
             room.remove(env, id);
             room.tell(env, RoomNews::StayEnded(id));
+        }
+    }
+
+    /// Removes the verified members with an expired pass.
+    pub(crate) fn expire_passes(&mut self, env: &mut Env, now: Instant) {
+        for room in &mut self.rooms {
+            let Some(verifier) = &mut env.verifier else { return };
+            let expired =
+                room.expiries.iter().filter(|(_, until_unix_s)| !verifier.watch(now, **until_unix_s));
+
+            for id in expired.map(|(id, _)| *id).collect::<Vec<_>>() {
+                room.remove(env, id);
+            }
         }
     }
 

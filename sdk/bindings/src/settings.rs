@@ -47,6 +47,11 @@ fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
         "membership" => builder.membership(value),
         "fingerprint" => builder.fingerprint(read(name, value)?),
         "root_certificates" => builder.root_certificates(value),
+        "trust_issuer" => builder.trust_issuer(value),
+        "trust_peer" => {
+            let (peer, id) = value.split_once('=').ok_or_else(|| wrong(name, "expected NAME=ID"))?;
+            builder.trust_peer(peer, read(name, id)?)
+        }
         "capability" => builder.capability(value),
         "datacenter" => builder.datacenter(value),
         "rack" => builder.rack(value),

@@ -46,7 +46,8 @@ export type CloseReason =
   | "removed"
   | "protocol_violation"
   | "reset"
-  | "over_budget";
+  | "over_budget"
+  | "peer_pass_expired";
 
 /** The code and message with which the peer's application closed a connection. */
 export interface PeerClose {

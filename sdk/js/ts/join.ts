@@ -83,7 +83,14 @@ function randomName(): string {
 
 function toSettings(name: string, value: unknown): [string, string][] {
   if (value === undefined || value === null) return [];
-  if (name === "metadata") return Object.entries(value).map((entry) => [name, entry.join("=")]);
+
+  // An empty list would silently turn the verification off.
+  if (["trustIssuer", "trustPeer"].includes(name) && Object.keys(value).length === 0) {
+    throw new MeetpointError("argument", `${name} is empty; omit it to trust the server instead`);
+  }
+  if (name === "metadata" || name === "trustPeer") {
+    return Object.entries(value).map((entry) => [snakeCase(name), entry.join("=")]);
+  }
 
   if (name === "rootCertificates" && Array.isArray(value) && value.length === 0) {
     throw new MeetpointError("argument", "rootCertificates is empty; omit it to trust the system's roots");

@@ -104,6 +104,13 @@ export interface JoinOptions extends AbortOptions {
   receiveBudget?: number;
   /** Limits the unread data of one peer, in bytes. Defaults to 768 MiB. */
   receiveBudgetPerPeer?: number;
+  /**
+   * Ed25519 public keys in PEM format. The node only accepts peers that have a pass from one of
+   * these keys or are in `trustPeer`, and takes their identity from the pass instead of the server.
+   */
+  trustIssuer?: string | readonly string[];
+  /** The IDs of trusted peers by name. The node rejects others, unless `trustIssuer` accepts them. */
+  trustPeer?: Readonly<Record<string, string>>;
   /** The network type that the node declares. */
   networkType?: string;
   /** The network type that the cluster must have. */

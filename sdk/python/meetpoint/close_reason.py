@@ -40,6 +40,8 @@ class CloseReason(Enum):
     """The peer has no record of the connection, usually because it gave up during an outage."""
     OVER_BUDGET = "over_budget"
     """Unread data used up the receive budget of one side."""
+    PEER_PASS_EXPIRED = "peer_pass_expired"
+    """This node verifies its peers, and the peer's pass has expired."""
 
     @property
     def is_transient(self) -> bool:

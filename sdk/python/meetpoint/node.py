@@ -81,6 +81,9 @@ class Node(Protocol):
 
     `port_mapping=False` keeps the node from requesting a port from its router. `root_certificates`
     is PEM text that replaces the system's root certificates for verifying the server.
+
+    With `trust_issuer` or `trust_peer`, the node verifies its peers itself, and rejects all others.
+    `trust_issuer` takes Ed25519 public keys as PEM text, and `trust_peer` maps names to node IDs.
     """
 
     def __init__(
@@ -124,12 +127,18 @@ class Node(Protocol):
         queue_connections: bool | None = None,
         port_mapping: bool | None = None,
         root_certificates: Texts = (),
+        trust_issuer: Texts | None = None,
+        trust_peer: Mapping[str, str] | None = None,
     ) -> None:
         given = {setting: value for setting, value in locals().items() if setting not in ("self", "__class__", "fetch_pass")}
         if fetch_pass is not None and not callable(fetch_pass):
             raise ArgumentError("fetch_pass must be a callable that takes a node ID and returns a pass (JWT)")
         self._fetch_pass = fetch_pass
         self._settings = list(pairs(given))
+        for setting in ("trust_issuer", "trust_peer"):
+            # An empty collection would silently turn the verification off.
+            if given[setting] is not None and setting not in dict(self._settings):
+                raise ArgumentError(f"{setting} is empty; omit it to trust the server instead")
         self._name = name
         self._endpoint = self._connections = _NOT_STARTED
 

@@ -41,9 +41,10 @@ pub struct RoomMember {
     pub id: NodeId,
     /// The member's node name.
     pub name: String,
-    /// The user who owns the node, if any. This value is provided by the server.
+    /// The user who owns the node, if any. This value is provided by the server, unless you use
+    /// [`Builder::trust_issuer`](crate::Builder::trust_issuer).
     pub owner: Option<String>,
-    /// The node's tags. These are provided by the server.
+    /// The node's tags. They have the same source as the owner.
     pub tags: Vec<String>,
     /// The metadata that the member passed to [`Node::room_with`]. The server does not verify it.
     ///

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use meetpoint_agent::{Input, RoomNews};
 use meetpoint_proto::wire::{MAX_ROOMS_PER_NODE, Pass, Refusal};
-use meetpoint_proto::{Code, MembershipCertificate};
+use meetpoint_proto::{Code, MembershipCertificate, NodeId};
 use web_time::{Duration, Instant};
 
 use super::Driver;
@@ -52,6 +52,14 @@ impl Driver {
                 "the pass (JWT) {problem}, and fetching a new one from the application's backend failed \
                  ({error}); the node will keep trying"
             );
+        }
+    }
+
+    pub(super) fn log_rejected_peer(&mut self, peer: NodeId, reason: &str) {
+        if self.rejection_warnings.take(Instant::now()).is_ok() {
+            tracing::warn!(%peer, "rejected an untrusted peer: {reason}");
+        } else {
+            tracing::debug!(%peer, "rejected an untrusted peer: {reason}");
         }
     }
 

@@ -270,6 +270,11 @@ impl Driver {
             self.make_room_for_peer(now);
         }
 
+        // The agent has verified a new pass, or it would not accept the peer.
+        if self.parts.mux.paths().has_expired(&peer) {
+            self.parts.mux.paths().set_departure(&peer, None);
+        }
+
         if !self.parts.allowlist.admit(peer) {
             return self.parts.mux.limits.reached(Limit::Peers);
         }
@@ -366,6 +371,10 @@ impl Driver {
             }),
             AgentEvent::PeerLeft { id, .. } => Event::PeerLeft(id),
             AgentEvent::PeerRemoved(id) => Event::PeerRemoved(id),
+            AgentEvent::PeerRejected { id, reason } => return self.log_rejected_peer(id, &reason),
+            AgentEvent::PeerExpired(id) => {
+                return self.parts.mux.paths().set_departure(&id, Some(Departure::Expired));
+            }
             AgentEvent::PeerRenamed(id) => return self.rename_peer(&id),
             AgentEvent::Disconnected { refusal, retry_in } => Event::Disconnected { refusal, retry_in },
         });

@@ -7,6 +7,7 @@ mod page;
 mod servers;
 mod services;
 mod start;
+mod trust;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ use std::time::Duration;
 use meetpoint_agent::BackoffConfig;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::{Pass, Profile};
-use meetpoint_proto::{ClusterNetwork, NetworkType};
+use meetpoint_proto::{ClusterNetwork, NetworkType, NodeId};
 
 use super::Node;
 use super::addons::ConfiguredDirectory;
@@ -81,6 +82,8 @@ pub struct Builder {
     membership: Option<String>,
     fingerprints: Vec<Fingerprint>,
     root_certificates: Vec<String>,
+    trusted_issuers: Vec<String>,
+    trusted_peers: Vec<(String, NodeId)>,
     profile: Profile,
     key_file: Option<PathBuf>,
     key: Option<NodeKey>,
@@ -135,6 +138,8 @@ impl Default for Builder {
             membership: None,
             fingerprints: Vec::new(),
             root_certificates: Vec::new(),
+            trusted_issuers: Vec::new(),
+            trusted_peers: Vec::new(),
             profile: Profile::default(),
             key_file: None,
             key: None,

@@ -42,6 +42,10 @@ pub enum StartError {
          (\"-----BEGIN CERTIFICATE-----...\"), not its path"
     )]
     RootCertificates,
+    /// A [trusted issuer](crate::Builder::trust_issuer) or a [pinned
+    /// peer](crate::Builder::trust_peer) is invalid.
+    #[error("invalid {0}")]
+    Trust(String),
     /// A server address is invalid, or too many servers or sources are configured.
     #[error(transparent)]
     Server(#[from] ServerError),

@@ -9,8 +9,8 @@ use quinn::{ConnectionError, TransportErrorCode};
 use super::error::is_refusal;
 use super::phrases::{
     BUSY, DENIED, LINGER_EXPIRED, NO_SERVER, NODE_DROPPED, NODE_FAILED, NODE_LEAVES, NOT_ACCEPTED,
-    NOT_PERMITTED, OVER_BUDGET, PATH_LOST, PEER_LEFT, PEER_REMOVED, PEER_RESTARTED, REJECTED, STALLED,
-    UNHEARD,
+    NOT_PERMITTED, OVER_BUDGET, PASS_EXPIRED, PATH_LOST, PEER_LEFT, PEER_REMOVED, PEER_RESTARTED, REJECTED,
+    STALLED, UNHEARD,
 };
 
 /// The reason a connection or a [`Stream`] closed.
@@ -96,6 +96,10 @@ pub enum CloseReason {
     /// connection could not continue.
     #[error("{OVER_BUDGET}")]
     OverBudget,
+    /// This node [verifies its peers](crate::Builder::trust_issuer), and the peer's pass (JWT) has
+    /// expired.
+    #[error("{PASS_EXPIRED}")]
+    PeerPassExpired,
 }
 
 impl CloseReason {
@@ -131,6 +135,7 @@ impl CloseReason {
                 | Self::TimedOut
                 | Self::Reset
                 | Self::OverBudget
+                | Self::PeerPassExpired
         )
     }
 
@@ -153,6 +158,7 @@ impl CloseReason {
             Self::AccessRevoked => "access_revoked",
             Self::ProtocolViolation => "protocol_violation",
             Self::OverBudget => "over_budget",
+            Self::PeerPassExpired => "peer_pass_expired",
         }
     }
 
@@ -192,6 +198,7 @@ impl CloseReason {
             PEER_LEFT => Self::PeerLeft,
             PEER_RESTARTED => Self::PeerRestarted,
             PEER_REMOVED => Self::PeerRemoved,
+            PASS_EXPIRED => Self::PeerPassExpired,
             UNHEARD => Self::Reset,
             OVER_BUDGET => Self::OverBudget,
             STALLED | LINGER_EXPIRED => Self::TimedOut,
@@ -209,7 +216,7 @@ impl CloseReason {
             BUSY => Self::PeerBusy,
             OVER_BUDGET => Self::OverBudget,
             NOT_ACCEPTED => Self::NotAccepted,
-            DENIED | NOT_PERMITTED => Self::AccessRevoked,
+            DENIED | NOT_PERMITTED | PASS_EXPIRED => Self::AccessRevoked,
             PATH_LOST | PEER_LEFT => Self::PathLost,
             PEER_REMOVED | PEER_RESTARTED => Self::Removed,
             UNHEARD | STALLED | LINGER_EXPIRED => Self::TimedOut,

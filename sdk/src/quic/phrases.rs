@@ -21,6 +21,10 @@ pub(crate) const NOT_PERMITTED: &str = "no access rule allows this connection";
 /// The access rules no longer allow an open connection.
 pub(crate) const DENIED: &str = "the server no longer permits this connection";
 
+/// The pass of a verified peer has expired.
+pub(crate) const PASS_EXPIRED: &str =
+    "the peer's pass (JWT) has expired according to this machine's clock, and no new one has arrived";
+
 /// Streams may be blocking each other, and there is no memory to let them continue.
 pub(crate) const OVER_BUDGET: &str = "unread data has used up the receiver's budget; read streams \
     concurrently, lower `max_streams`, or raise `receive_budget` and `receive_budget_per_peer`";

@@ -67,6 +67,7 @@ pub(super) fn lost(
             () = unanswered_goodbye(&paths, &peer, &connection) => phrases::PEER_LEFT,
             () = paths.wait_for_restart(&peer, process) => phrases::PEER_RESTARTED,
             () = paths.wait_for_removal(&peer) => phrases::PEER_REMOVED,
+            () = paths.wait_for_expiry(&peer) => phrases::PASS_EXPIRED,
             () = unheard(&paths, &peer, &connection) => phrases::UNHEARD,
         }
     }

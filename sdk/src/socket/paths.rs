@@ -126,6 +126,8 @@ pub(crate) enum Departure {
     Replaced,
     /// The peer was removed from the cluster.
     Removed,
+    /// This node verifies its peers, and the peer's pass has expired.
+    Expired,
 }
 
 #[derive(Debug)]
@@ -290,6 +292,10 @@ impl PathTable {
             drop(table);
             self.changed.notify(peer);
         }
+    }
+
+    pub(crate) fn has_expired(&self, peer: &NodeId) -> bool {
+        self.departure(peer) == Some(Departure::Expired)
     }
 
     /// Returns whether the server has reported that `peer` has shut down.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use meetpoint_broker::{AdmitRequest, Broker};
 use meetpoint_proto::access::Attributes;
-use meetpoint_proto::pass::{self, ClaimReader, Claims, PassError, default_audience, derived_name};
+use meetpoint_proto::pass::{self, ClaimReader, Jwt, PassError, default_audience, derived_name};
 use meetpoint_proto::wire::Pass;
 use meetpoint_proto::{ClusterName, NodeId, NodeName, PresenceId};
 use tokio::time::Instant;
@@ -42,23 +42,24 @@ pub(crate) struct RelayPass {
 }
 
 /// A pass whose issuer, audience, signature and times are verified.
-struct Verified {
+struct Verified<'a> {
     cluster: ClusterId,
     /// The issuer's name in the registry.
     issuer: String,
     audience: String,
     mapping: ClaimMapping,
     allows_room_patterns: bool,
-    claims: Claims,
+    is_login_provider: bool,
+    jwt: Jwt<'a>,
 }
 
-impl Verified {
+impl Verified<'_> {
     fn reader(&self) -> ClaimReader<'_> {
         let ClaimMapping { node, owner, tags, rooms, name, owner_prefix, .. } = &self.mapping;
         let allows_room_patterns = self.allows_room_patterns;
 
         let names = pass::ClaimNames { node, owner, owner_prefix, tags, rooms, allows_room_patterns, name };
-        ClaimReader::new(names, &self.claims)
+        ClaimReader::new(names, &self.jwt.claims)
     }
 }
 
@@ -102,12 +103,17 @@ impl Service {
     }
 
     /// Reads what a pass grants to a node that has proven possession of its key.
-    async fn grant(&self, now: UnixMs, verified: &Verified, node: NodeId) -> Result<Grant, ServiceError> {
+    async fn grant(&self, now: UnixMs, verified: &Verified<'_>, node: NodeId) -> Result<Grant, ServiceError> {
         let Verified { cluster, issuer, .. } = verified;
         self.check_binding(now, verified, node).await?;
 
         let rules = self.cache.access.rules(*cluster);
-        let pass::Grant { attributes, terms, name, warnings } = verified.reader().grant(rules.as_deref())?;
+        let pass::Grant { attributes, mut terms, name, mut warnings } =
+            verified.reader().grant(rules.as_deref())?;
+        match self.pass_for_peers(verified, node) {
+            Ok(pass) => terms.for_peers = pass,
+            Err(error) => warnings.push(format!("peers cannot verify this pass: {error}")),
+        }
 
         if !warnings.is_empty()
             && let Some(known) =
@@ -120,6 +126,22 @@ impl Service {
 
         let pass = Some(PassRecord { issuer: issuer.clone(), terms });
         Ok(Grant { attestation: Attestation { attributes, pass }, name, warnings })
+    }
+
+    /// Returns the pass if its issuer has marked it for peers. A login token is never returned,
+    /// because it contains personal data, and other services may accept it as a bearer token.
+    fn pass_for_peers(&self, verified: &Verified<'_>, node: NodeId) -> Result<Option<Pass>, PassError> {
+        let jwt = &verified.jwt;
+        if !jwt.is_for_peers() {
+            return Ok(None);
+        }
+        if verified.is_login_provider {
+            return Err(PassError::Invalid("tokens of a login provider are never shown to peers".to_owned()));
+        }
+
+        let Some(cluster) = self.issuer_cluster(verified.cluster) else { return Ok(None) };
+        jwt.peer_claims(&cluster, node)?;
+        Ok(Some(Pass(jwt.text.to_owned())))
     }
 
     async fn pass_applicant(
@@ -193,7 +215,7 @@ impl Service {
         check_owner(self.store.reads(), verified.cluster, &attributes).await?;
 
         let cluster = self.issuer_cluster(verified.cluster).ok_or(ServiceError::UnknownCluster)?;
-        Ok(RelayPass { cluster, owner, until_unix_s: verified.claims.until_unix_s() })
+        Ok(RelayPass { cluster, owner, until_unix_s: verified.jwt.claims.until_unix_s() })
     }
 
     fn issuer_cluster(&self, id: ClusterId) -> Option<ClusterName> {
@@ -201,12 +223,12 @@ impl Service {
     }
 
     /// Verifies a pass for one cluster, or for any.
-    async fn verify(
+    async fn verify<'a>(
         &self,
         now: UnixMs,
         cluster: Option<ClusterId>,
-        text: &str,
-    ) -> Result<Verified, ServiceError> {
+        text: &'a str,
+    ) -> Result<Verified<'a>, ServiceError> {
         let pass = Unverified::parse(text)?;
         let has_default_audience = |row: &IssuerRow| {
             self.issuer_cluster(row.cluster).is_some_and(|name| row.audience == default_audience(&name))
@@ -235,7 +257,8 @@ impl Service {
             audience: audience.clone(),
             mapping: mapping.clone(),
             allows_room_patterns: issuer.row.allows_room_patterns(),
-            claims: pass.jwt.claims,
+            is_login_provider: issuer.row.is_login_provider(),
+            jwt: pass.jwt,
         })
     }
 

@@ -69,10 +69,14 @@ impl IssuerRow {
     /// provider, whose users may be able to name their own groups.
     pub(crate) fn allows_room_patterns(&self) -> bool {
         match self.mapping.room_syntax {
-            RoomSyntax::Auto => self.oidc_url.is_none() && self.mapping.node != "nonce",
+            RoomSyntax::Auto => !self.is_login_provider(),
             RoomSyntax::Plain => false,
             RoomSyntax::Patterns => true,
         }
+    }
+
+    pub(crate) fn is_login_provider(&self) -> bool {
+        self.oidc_url.is_some() || self.mapping.node == "nonce"
     }
 
     pub(crate) fn key_source(&self) -> Option<KeySource> {

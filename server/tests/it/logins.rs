@@ -213,7 +213,7 @@ async fn rooms_from_a_provider_are_plain_text_unless_the_operator_opts_in() {
     ] {
         assert_eq!(put(&server, "issuers/app", issuer.clone()).await.status, 200);
         let rooms = serde_json::from_value(check(&server, &pass).await["rooms"].clone()).unwrap();
-        let terms = PassTerms { rooms, until_unix_s: 0, issued_unix_s: None };
+        let terms = PassTerms { rooms, until_unix_s: 0, issued_unix_s: None, for_peers: None };
 
         assert!(groups.iter().all(|group| terms.has_room(group)), "{issuer}");
         for other in ["Accounting", "B*", r"B\x"] {

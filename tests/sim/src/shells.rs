@@ -123,6 +123,8 @@ impl World {
             | Event::PeerLeft { .. }
             | Event::PeerRemoved(_)
             | Event::PeerRenamed(_)
+            | Event::PeerRejected { .. }
+            | Event::PeerExpired(_)
             | Event::Disconnected { .. } => {}
         }
     }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::access::{Action, Allowed, Attributes, Matches, PassTerms, Permit, Rules, Subject};
 use meetpoint_proto::id::InstanceId;
 use meetpoint_proto::rate::FixedWindow;
-use meetpoint_proto::wire::RoomMember;
+use meetpoint_proto::wire::{Pass, RoomMember};
 use meetpoint_proto::{NodeId, PresenceId, Timers};
 
 use super::directory::DirectoryVersion;
@@ -40,6 +40,11 @@ pub(crate) struct Standing {
 impl Standing {
     pub(crate) fn owner(&self) -> Option<&str> {
         self.subject.attributes().owner.as_deref()
+    }
+
+    /// Returns the node's pass, if other nodes may see it.
+    pub(crate) fn pass_for_peers(&self) -> Option<Pass> {
+        self.pass.as_ref()?.for_peers.clone()
     }
 
     /// The node's tags that a `same-tag` selector covers.
@@ -202,9 +207,10 @@ impl ClusterAccess {
     pub(crate) fn permit(&self, own: &Standing, peer: &Standing, share_room: bool) -> Permit {
         let inbound = self.allowed(peer, own, share_room);
         let outbound = self.allowed(own, peer, share_room);
-        let mut permit = Permit { peer: Attributes::default(), inbound, outbound };
+        let mut permit = Permit { peer: Attributes::default(), inbound, outbound, pass: None };
         if !permit.is_denial() {
             permit.peer.clone_from(peer.subject.attributes());
+            permit.pass = peer.pass_for_peers();
         }
         permit
     }

@@ -301,6 +301,7 @@ impl Presence {
             class: self.class.map(|found| found.class),
             relayed: self.class.is_some_and(|found| found.relayed),
             process: self.instance.map(process_number),
+            pass: self.access.standing.pass_for_peers(),
         }
     }
 

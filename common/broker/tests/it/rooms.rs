@@ -44,7 +44,12 @@ fn earlier_stay() -> RoomStay {
 }
 
 fn renewed_pass(room: &str) -> PassTerms {
-    PassTerms { rooms: vec![room.into()], until_unix_s: 1_800_001_000, issued_unix_s: Some(1_800_000_050) }
+    PassTerms {
+        rooms: vec![room.into()],
+        until_unix_s: 1_800_001_000,
+        issued_unix_s: Some(1_800_000_050),
+        for_peers: None,
+    }
 }
 
 #[test]
@@ -109,8 +114,9 @@ fn a_crowd_arrives_paced_and_in_pages() {
 
 #[test]
 fn a_ban_overrides_a_rule_unless_the_pass_is_newer() {
-    let pass =
-        |issued_unix_s| Some(PassTerms { rooms: Vec::new(), until_unix_s: 1_800_001_000, issued_unix_s });
+    let pass = |issued_unix_s| {
+        Some(PassTerms { rooms: Vec::new(), until_unix_s: 1_800_001_000, issued_unix_s, for_peers: None })
+    };
 
     for (pass, elapsed_s, expected) in [
         (pass(Some(1_800_000_000)), 100, "room_closed"),

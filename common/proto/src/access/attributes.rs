@@ -5,6 +5,7 @@ use thiserror::Error;
 
 use super::pattern::matches;
 use super::{Allowed, InvalidName, check_tag};
+use crate::wire::Pass;
 
 /// The longest owner: the limit of a subject in OIDC.
 pub const MAX_OWNER_BYTES: usize = 255;
@@ -90,6 +91,9 @@ pub struct PassTerms {
     /// The `iat` claim, if the pass has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issued_unix_s: Option<u64>,
+    /// The pass itself, if its issuer allows the server to show it to other nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_peers: Option<Pass>,
 }
 
 impl PassTerms {
@@ -113,13 +117,16 @@ pub struct Permit {
     /// What this node may do at the peer.
     #[serde(skip_serializing_if = "Allowed::is_empty")]
     pub outbound: Allowed,
+    /// The peer's pass, if it is marked for verification by peers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pass: Option<Pass>,
 }
 
 impl Permit {
     /// The permit in a cluster without rules.
     #[must_use]
     pub fn unlimited(peer: Attributes) -> Self {
-        Self { peer, inbound: Allowed::all(), outbound: Allowed::all() }
+        Self { peer, inbound: Allowed::all(), outbound: Allowed::all(), pass: None }
     }
 
     /// Whether nothing is allowed in either direction.

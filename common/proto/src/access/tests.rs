@@ -158,7 +158,12 @@ fn passes_rules_and_rule_tests_agree_on_room_patterns() {
         (r"solo-\\*", r"solo-\*", true),
         (r"solo-\\*", r"solo-\ann", false),
     ] {
-        let terms = PassTerms { rooms: vec![pattern.to_owned()], until_unix_s: 0, issued_unix_s: None };
+        let terms = PassTerms {
+            rooms: vec![pattern.to_owned()],
+            until_unix_s: 0,
+            issued_unix_s: None,
+            for_peers: None,
+        };
         assert_eq!(terms.has_room(room), is_allowed, "{pattern} {room}");
 
         let literal = room.strip_suffix('*').map_or_else(|| room.to_owned(), |stem| format!(r"{stem}\*"));

@@ -94,6 +94,7 @@ impl<'a> ClaimReader<'a> {
             rooms: self.rooms(),
             issued_unix_s: self.claims.iat.map(|iat| iat as u64),
             until_unix_s: self.claims.until_unix_s(),
+            for_peers: None,
         };
         let name = self.name();
 

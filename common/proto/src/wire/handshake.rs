@@ -81,7 +81,7 @@ pub struct Hello {
 }
 
 /// A JWT by which an application's backend admits a node. Not yet verified.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Pass(pub String);
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Refusal;
+use super::{Pass, Refusal};
 use crate::access::Attributes;
 use crate::id::NodeId;
 
@@ -56,6 +56,9 @@ pub struct RoomMember {
     /// Its own description, within the bounds of [`Profile::metadata`](super::Profile::metadata).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata: BTreeMap<String, String>,
+    /// The member's pass, if it is marked for verification by peers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pass: Option<Pass>,
 }
 
 /// The server's news about a room, in order.

@@ -61,6 +61,7 @@ impl Agent {
 
     /// Replaces a permit. The shell is told also without a path, because connections may wait for one.
     pub(super) fn set_permit(&mut self, now: Instant, peer: NodeId, permit: Permit) {
+        let permit = self.verified_permit(&peer, permit);
         let is_denial = permit.is_denial();
         self.uses_permits |= permit != Permit::unlimited(Attributes::default());
         if let Some(known) = self.peers.get_mut(&peer) {

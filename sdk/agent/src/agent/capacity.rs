@@ -109,7 +109,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Notifies the server, and through it the requester, that there is no capacity for a ticket.
+    /// Notifies the server, and through it the requester, that a ticket will not be used.
     pub(super) fn decline(&mut self, ticket: TicketId, code: Code) {
         if self.server_accepts_new_types() {
             self.env.send(ClientMessage::Decline { ticket, code });

@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::certificate::CertificateError;
 use meetpoint_proto::name::folded_name;
+use meetpoint_proto::pass::PeerClaims;
 use meetpoint_proto::wire::{
     Candidate, CandidateKind, CertificateText, ClientMessage, Introduction, MAX_RELAY_CANDIDATES,
     MEMBER_RELAY_IP, Refusal, RevocationText, TicketOutcome,
@@ -41,8 +42,10 @@ const CERTIFICATE_RETRY_DELAY_MS: u64 = 1_000;
 /// A peer that this node has been introduced to.
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// The name in the peer's certificate.
+    /// The peer's verified name, or else the name in its certificate.
     pub(super) name: NodeName,
+    /// The peer's identity, if this node has verified it and it has not expired.
+    pub(super) claims: Option<Box<PeerClaims>>,
     pub(super) capabilities: Vec<Capability>,
     /// Whether the peer has stayed online since its introduction. After a peer leaves, another node
     /// may take its name.
@@ -67,11 +70,11 @@ impl Agent {
     /// reported to the corresponding connect requests.
     pub(super) fn on_introduction(&mut self, now: Instant, introduction: Introduction) {
         match self.accept_introduction(now, &introduction) {
-            Ok(certificate) => self.start_ticket(now, introduction, &certificate),
+            Ok((certificate, claims)) => self.start_ticket(now, introduction, &certificate, claims),
             Err(refusal) => {
                 self.env.counters.tickets_refused += 1;
 
-                if matches!(refusal.code, Code::MaxPeers | Code::TooManyIntroductions) {
+                if matches!(refusal.code, Code::MaxPeers | Code::TooManyIntroductions | Code::UntrustedPeer) {
                     self.decline(introduction.ticket, refusal.code);
                 } else if refusal.retry_after_ms.is_some() {
                     // The certificate was outside its validity period.
@@ -86,16 +89,22 @@ impl Agent {
     }
 
     /// Validates an introduction before any part of it is used, and returns the peer's certificate.
-    fn accept_introduction(
+    /// If this node has verified the peer, the certificate contains the verified name.
+    pub(super) fn accept_introduction(
         &mut self,
         now: Instant,
         introduction: &Introduction,
-    ) -> Result<Certificate, Refusal> {
-        let certificate = self.verify_peer(now, &introduction.certificate)?;
+    ) -> Result<(Certificate, Option<PeerClaims>), Refusal> {
+        let mut certificate = self.verify_peer(now, &introduction.certificate)?;
         self.check_permit(introduction)?;
-        self.take_ticket(now, &certificate.node, introduction.ticket)?;
 
-        Ok(certificate)
+        let claims = self.verify_introduced(now, introduction)?;
+        if let Some(claims) = &claims {
+            certificate.name = claims.name.clone();
+        }
+
+        self.take_ticket(now, &certificate.node, introduction.ticket)?;
+        Ok((certificate, claims))
     }
 
     /// Returns the peer with this name or ID if it has an open path. A name only matches while the
@@ -148,15 +157,14 @@ impl Agent {
         now: Instant,
         introduction: Introduction,
         certificate: &Certificate,
+        claims: Option<PeerClaims>,
     ) {
         let permit = self.permit_after(&introduction);
         let ticket = introduction.ticket;
         let channel_params = self.channel_params(certificate.node, &introduction);
 
         for number in self.requests.mismatched(&introduction.requests, certificate) {
-            let refusal = Refusal::new(Code::BadCertificate)
-                .detail("the peer's identity does not match the requested node");
-            self.fail_request(now, number, refusal);
+            self.fail_request(now, number, self.wrong_peer());
         }
         let since = self.requests.answer(now, &introduction.requests, ticket, certificate).unwrap_or(now);
 
@@ -181,6 +189,7 @@ impl Agent {
         let id = certificate.node;
         let peer = self.peers.entry(id).or_insert_with(|| Peer {
             name: certificate.name.clone(),
+            claims: None,
             capabilities: Vec::new(),
             is_present: true,
             member_until_unix_s: 0,
@@ -188,13 +197,6 @@ impl Agent {
             permit: Permit::default(),
             path: PathAgent::new(self.id, id),
         });
-        if peer.name != certificate.name {
-            self.env.event(Event::PeerRenamed(id));
-            self.peer_names.remove(&(folded_name(peer.name.as_str()), id));
-        }
-        self.peer_names.insert((folded_name(certificate.name.as_str()), id));
-
-        peer.name = certificate.name.clone();
         peer.is_present = true;
         peer.capabilities.clone_from(&certificate.capabilities);
         peer.member_until_unix_s = peer.member_until_unix_s.max(certificate.not_after_unix_s);
@@ -202,11 +204,28 @@ impl Agent {
             peer.last_request = Some(now);
         }
 
+        self.rename_peer(id, &certificate.name);
+        if let Some(claims) = claims {
+            self.set_claims(now, id, claims);
+        }
+
         self.set_permit(now, id, permit);
         self.feed_path(now, id, Input::Introduced(Box::new(introduced)));
         if let Some(params) = channel_params {
             self.feed_path(now, id, Input::ChannelParams(params));
         }
+    }
+
+    /// Sets the name under which a peer is found.
+    pub(super) fn rename_peer(&mut self, id: NodeId, name: &NodeName) {
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+
+        if peer.name != *name {
+            self.env.event(Event::PeerRenamed(id));
+            self.peer_names.remove(&(folded_name(peer.name.as_str()), id));
+            peer.name = name.clone();
+        }
+        self.peer_names.insert((folded_name(name.as_str()), id));
     }
 
     /// Adds candidates that arrive while a ticket is active. Only relayed addresses can arrive

@@ -263,7 +263,11 @@ impl Agent {
 
     /// Signs this node's half of a ticket, if the proposal makes sense. Nothing is sent to the peer by this.
     fn give_half(&mut self, now: Instant, introducer: NodeId, meeting: Meeting) -> Option<()> {
-        let peer = self.verify_peer(now, &meeting.certificate).ok()?;
+        let mut peer = self.verify_peer(now, &meeting.certificate).ok()?;
+        if let Some(verifier) = &self.env.verifier {
+            peer.name = verifier.verify(now, peer.node, None).ok()?.name;
+        }
+
         let is_fresh =
             !self.tickets.is_used(&meeting.ticket) && !self.rendezvous.given.contains_key(&meeting.ticket);
         if !is_fresh {
@@ -369,13 +373,10 @@ impl Agent {
     }
 
     fn introduced_by_peer(&mut self, now: Instant, introduction: Introduction) {
-        let peer = self.verify_peer(now, &introduction.certificate);
-        match peer {
-            Ok(peer) if self.take_ticket(now, &peer.node, introduction.ticket).is_ok() => {
-                self.start_ticket(now, introduction, &peer);
-            }
+        match self.accept_introduction(now, &introduction) {
+            Ok((peer, claims)) => self.start_ticket(now, introduction, &peer, claims),
             // The requests stay open.
-            _ => self.env.counters.tickets_refused += 1,
+            Err(_) => self.env.counters.tickets_refused += 1,
         }
     }
 }

@@ -29,6 +29,8 @@ const MAX_REPAIR_DELAY: Duration = Duration::from_secs(2);
 impl Agent {
     pub(super) fn connect(&mut self, now: Instant, request: u32, peer: String, wait: bool) {
         self.cancel_connect(request);
+        let peer = self.resolve_pinned(peer);
+
         if let Some(id) = self.find_open_path(&peer) {
             self.feed_path(now, id, path::Input::Hold);
             self.feed_path(now, id, path::Input::Reused);
@@ -107,7 +109,7 @@ impl Agent {
     /// Retries or fails a request that the server, the peer or this node has rejected.
     pub(super) fn connect_failed(&mut self, now: Instant, number: u32, refusal: Refusal) {
         let is_busy = refusal.code == Code::TooManyIntroductions;
-        if (is_busy || refusal.code == Code::MaxPeers)
+        if (is_busy || matches!(refusal.code, Code::MaxPeers | Code::UntrustedPeer))
             && let Some(ticket) = self.requests.take_ticket(number)
             && let Some(peer) = self.tickets.peer(&ticket)
         {

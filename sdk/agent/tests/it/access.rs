@@ -68,7 +68,13 @@ fn news(rig: &mut Rig) -> Vec<RoomNews> {
 
 fn member(n: u8) -> RoomMember {
     let id = NodeId::from_bytes([n; 32]);
-    RoomMember { id, name: format!("node-{n}"), attributes: Attributes::default(), metadata: BTreeMap::new() }
+    RoomMember {
+        id,
+        name: format!("node-{n}"),
+        attributes: Attributes::default(),
+        metadata: BTreeMap::new(),
+        pass: None,
+    }
 }
 
 #[test]

@@ -90,6 +90,7 @@ const RETRIED: &[Code] = &[
     Code::NoCandidates,
     Code::TooManyIntroductions,
     Code::MaxPeers,
+    Code::UntrustedPeer,
     Code::NoLeases,
     Code::LeaseLost,
     Code::TooManyLeases,
@@ -433,6 +434,7 @@ fn hostile_names_are_not_passed_on() {
     rig.join();
     let names = ["bob", "<b>", "a\u{1b}[2J", "", "../x"];
     let peer = |(n, name): (usize, &&str)| PeerInfo {
+        pass: None,
         id: NodeId::from_bytes([n as u8; 32]),
         name: (*name).to_owned(),
         class: None,

@@ -73,7 +73,7 @@ impl Roster {
     fn update(&mut self, news: RoomNews) -> Option<RoomEvent> {
         match news {
             RoomNews::Joined(member) => {
-                let wire::RoomMember { id, name, attributes, metadata } = *member;
+                let wire::RoomMember { id, name, attributes, metadata, .. } = *member;
                 let member =
                     RoomMember { id, name, owner: attributes.owner, tags: attributes.tags, metadata };
                 self.members.insert(id, member.clone());
@@ -153,6 +153,7 @@ mod tests {
                 name: String::new(),
                 attributes,
                 metadata: BTreeMap::new(),
+                pass: None,
             }))
         };
         let mut roster = Roster::default();

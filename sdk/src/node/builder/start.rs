@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_agent::{Agent, Config, Ended};
+use meetpoint_agent::{Agent, Config, Ended, TrustAnchors};
 use meetpoint_io::time::{Instant, sleep, timeout_at};
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::text::trim;
@@ -12,6 +12,7 @@ use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{ClusterName, ClusterNetwork, Code, JoinToken, NodeName};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
+use web_time::Instant as AgentInstant;
 
 use super::Builder;
 use crate::api::context::NodeContext;
@@ -224,6 +225,11 @@ impl Builder {
         SocketAddr::new(ip, port.unwrap_or(0))
     }
 
+    /// Returns the fingerprints of the server certificates that the node accepts.
+    fn pins(&self, token: Option<&JoinToken>) -> Pins {
+        self.fingerprints.iter().copied().chain(token.and_then(JoinToken::fingerprint)).collect()
+    }
+
     fn assemble(
         self,
         servers: &[Server],
@@ -231,6 +237,7 @@ impl Builder {
         egress: Arc<Egress>,
     ) -> Result<(Started, Driver), StartError> {
         let bind_addr = self.bind_addr();
+        let anchors = self.trust_anchors()?;
         let name: NodeName = trim(&self.name).parse().map_err(StartError::Name)?;
         let cluster: ClusterName = trim(&self.cluster).parse().map_err(StartError::Cluster)?;
         let own_name = name.to_string();
@@ -242,8 +249,7 @@ impl Builder {
         let key = self.node_key()?;
         let io = |error: &dyn std::fmt::Display| StartError::Io(error.to_string());
         let sealed = self.expect == Some(ClusterNetwork::Private);
-        let of_token = token.as_ref().and_then(JoinToken::fingerprint);
-        let pins: Pins = self.fingerprints.iter().copied().chain(of_token).collect();
+        let pins = self.pins(token.as_ref());
         let (mux, stun) = bind(&key, bind_addr, sealed, self.max_peers, &egress).map_err(|e| io(&e))?;
         let allowlist = Arc::new(PeerAllowlist::new(mux.paths().capacity()));
         let (quic, acceptor) =
@@ -266,7 +272,8 @@ impl Builder {
             version: format!("{}+os.{OS}", env!("CARGO_PKG_VERSION")),
             backoff: self.backoff,
         };
-        let seed = random_seed().map_err(|e| io(&e))?;
+        let agent = new_agent(config, servers, bind_addr, anchors)?.with_max_peers(self.max_peers);
+
         let (shared, unused) = Shared::new();
         shared.replace_known_servers(self.known_servers);
         let (commands, command_queue) = mpsc::channel(COMMAND_QUEUE);
@@ -274,7 +281,7 @@ impl Builder {
         let (stage, stages) = watch::channel(Stage::Starting(failures.clone()));
         let cancel = CancellationToken::new();
         let parts = Parts {
-            agent: new_agent(config, servers, bind_addr, seed).with_max_peers(self.max_peers),
+            agent,
             mux: Arc::clone(&mux),
             stun,
             allowlist,
@@ -339,10 +346,19 @@ async fn first_heard_of(sources: &mut Sources, insecure_http: bool) -> Option<Se
     }
 }
 
-fn new_agent(config: Config, servers: &[Server], bind_addr: SocketAddr, seed: [u8; 32]) -> Agent {
+fn new_agent(
+    config: Config,
+    servers: &[Server],
+    bind_addr: SocketAddr,
+    anchors: TrustAnchors,
+) -> Result<Agent, StartError> {
+    let seed = random_seed().map_err(|error| StartError::Io(error.to_string()))?;
     let ranks = servers.iter().map(|server| server.rank).collect();
     let fixed_port = Some(bind_addr.port()).filter(|port| *port != 0);
-    Agent::with_servers(config, ranks, seed).with_fixed_port(fixed_port)
+
+    let mut agent = Agent::with_servers(config, ranks, seed).with_fixed_port(fixed_port);
+    agent.set_trust(AgentInstant::now(), crate::clock::unix_ms(), anchors);
+    Ok(agent)
 }
 
 /// Binds the node's sockets. A sealed node (one that requires a private cluster) does not use IPv6,

@@ -46,6 +46,11 @@ impl PathTable {
         self.wait_until(peer, || self.departure(peer) == Some(Departure::Removed)).await;
     }
 
+    /// Waits until the pass of a verified peer has expired.
+    pub(crate) async fn wait_for_expiry(&self, peer: &NodeId) {
+        self.wait_until(peer, || self.has_expired(peer)).await;
+    }
+
     /// Waits until `peer` restarts, which means that its process identifier differs from
     /// `previous`. If `previous` is `None`, the first identifier that the server reports is used.
     ///

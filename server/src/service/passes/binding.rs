@@ -19,10 +19,10 @@ const LOGIN_LIFETIME_MS: i64 = 30 * 24 * 3_600_000;
 /// The number of nodes per user for which a login is remembered.
 const MAX_LOGINS_PER_USER: u32 = 256;
 
-impl Verified {
+impl Verified<'_> {
     /// Returns the login that an ID token belongs to, or `None` for other passes.
     fn login(&self) -> Option<Login> {
-        let payload = &self.claims.payload;
+        let payload = &self.jwt.claims.payload;
         if self.mapping.node != "nonce" || payload["sub"].is_null() {
             return None;
         }
@@ -30,7 +30,7 @@ impl Verified {
         let session = if payload["sid"].is_null() { &payload["auth_time"] } else { &payload["sid"] };
         let digest = |value: Value| -> [u8; 32] { Sha256::digest(value.to_string()).into() };
         Some(Login {
-            user: digest(json!([self.claims.iss, payload["sub"]])),
+            user: digest(json!([self.jwt.claims.iss, payload["sub"]])),
             session: digest(json!([self.audience, session])),
         })
     }
@@ -41,14 +41,14 @@ impl Service {
     pub(super) async fn check_binding(
         &self,
         now: UnixMs,
-        pass: &Verified,
+        pass: &Verified<'_>,
         node: NodeId,
     ) -> Result<(), ServiceError> {
         if pass.reader().node() == Some(node) {
             return Ok(());
         }
 
-        if pass.claims.payload["nonce"].is_null()
+        if pass.jwt.claims.payload["nonce"].is_null()
             && let Some(login) = pass.login()
             && logins::has_used(self.store.reads(), pass.cluster, node, login, now.0 - LOGIN_LIFETIME_MS)
                 .await?
@@ -60,7 +60,7 @@ impl Service {
 
     /// Records the login of a pass that has passed [`Self::check_binding`]. The write is queued
     /// ahead of the join or renewal, so it is committed before the node receives a response.
-    pub(super) fn remember_login(&self, now: UnixMs, pass: &Verified, node: NodeId) {
+    pub(super) fn remember_login(&self, now: UnixMs, pass: &Verified<'_>, node: NodeId) {
         let Some(login) = pass.login().filter(|_| !self.is_leaderless) else { return };
         let cluster = pass.cluster;
 

@@ -59,7 +59,7 @@ impl Service {
         let verified = self.verify(now, Some(cluster.id), pass).await?;
         let reader = verified.reader();
         report.issuer = Some(verified.issuer.clone());
-        report.until_unix_s = Some(verified.claims.until_unix_s());
+        report.until_unix_s = Some(verified.jwt.claims.until_unix_s());
         report.is_for_relay = reader.is_for_relay();
         report.node = report.node.or_else(|| reader.node());
 

@@ -30,6 +30,7 @@ pub(crate) fn owner(name: &str) -> Attributes {
 /// A pass for the rooms `game*`, which ends so many seconds after the rig's start.
 pub(crate) fn terms(seconds: u64) -> Option<PassTerms> {
     Some(PassTerms {
+        for_peers: None,
         rooms: vec!["game*".into()],
         until_unix_s: 1_800_000_000 + seconds,
         issued_unix_s: None,

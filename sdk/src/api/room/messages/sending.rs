@@ -177,7 +177,10 @@ impl Sending {
                 }
                 // The server hides the peers that no rule links to this node.
                 ConnectError::Refused(refusal)
-                    if matches!(refusal.code, Code::AccessDenied | Code::UnknownPeer) =>
+                    if matches!(
+                        refusal.code,
+                        Code::AccessDenied | Code::UnknownPeer | Code::UntrustedPeer
+                    ) =>
                 {
                     let rejoined_at = self.messenger.dialer.shared.rejoined_at();
                     if rejoined_at.is_none_or(|at| at.elapsed() > RECOVERY_TIME)
