@@ -195,6 +195,7 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  * - Identity: `key`, `key_file`, `membership`
  * - Verification of peers: `trust_issuer` (an Ed25519 public key in PEM format), `trust_peer`
  *   (NAME=ID). With either one, the node rejects all other peers.
+ * - Key exchange with peers: `post_quantum` ("prefer" by default, "require" or "off")
  * - Description: `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE)
  * - Network: `node_addr` (IP:PORT), `udp_addr` (IP:PORT), `network_type`, `expect_network`
  * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`, `queue_connections`,

@@ -222,6 +222,7 @@ pub mod config {
 
     pub use crate::key::NodeKey;
     pub use crate::node::text::Text;
+    pub use crate::quic::PostQuantum;
 }
 
 /// Protocols, QUIC streams and other types for working with a [`Connection`].

@@ -50,6 +50,7 @@ mod error;
 mod flow;
 mod handshake_queue;
 mod head_start;
+mod key_exchange;
 pub(crate) mod linger;
 pub(crate) mod phrases;
 mod protocols;
@@ -71,6 +72,7 @@ pub(crate) use flow::{Flow, ReceiveLimits};
 pub(crate) use handshake_queue::HandshakeQueue;
 pub(crate) use head_start::EarlyHandshake;
 use head_start::EarlyHandshakes;
+pub use key_exchange::PostQuantum;
 pub use protocols::ProtocolError;
 use protocols::Protocols;
 pub(crate) use protocols::{ACCEPT_QUEUE, Accepted, Accepting};
@@ -153,13 +155,14 @@ const DEFAULT_MAX_STREAMS: u32 = 256;
 /// Bytes of unreliable datagrams buffered for one connection; beyond it the oldest are dropped.
 pub(crate) const DATAGRAM_BUFFER_LEN: usize = 1 << 20;
 
-/// The limits that the application can configure.
+/// The settings that the application can configure.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct QuicLimits {
     /// How long a connection that has lost its path waits for another one.
     pub(crate) path_loss_timeout: Duration,
     pub(crate) receive: ReceiveLimits,
     pub(crate) max_streams: u32,
+    pub(crate) post_quantum: PostQuantum,
 }
 
 impl Default for QuicLimits {
@@ -168,6 +171,7 @@ impl Default for QuicLimits {
             path_loss_timeout: PATH_LOSS_TIMEOUT,
             receive: ReceiveLimits::default(),
             max_streams: DEFAULT_MAX_STREAMS,
+            post_quantum: PostQuantum::default(),
         }
     }
 }
@@ -306,7 +310,8 @@ impl Quic {
         let handshakes = async {
             // Needless retransmissions would multiply the load of a burst.
             let initial_rtt = rtt + queue.expected_delay() / STALE_ROUNDS;
-            let config = self.client_config(peer, initial_rtt, protocol, liveness).map_err(|error| {
+            let config = self.client_config(peer, initial_rtt, protocol, liveness, self.limits.post_quantum);
+            let config = config.map_err(|error| {
                 // These settings worked at the endpoint's start, so this is a bug.
                 tracing::error!(%error, "failed to build QUIC client configuration");
                 ConnectError::Closing
@@ -409,8 +414,9 @@ impl Quic {
         rtt: Duration,
         protocol: &[u8],
         liveness: Liveness,
+        post_quantum: PostQuantum,
     ) -> Result<ClientConfig, EndpointError> {
-        let mut tls = raw_key::client_config(&self.identity, *peer)?;
+        let mut tls = raw_key::client_config(&self.identity, *peer, post_quantum)?;
         tls.alpn_protocols = vec![protocol.to_vec()];
 
         let path = PathProfile::of(&self.paths, peer);
@@ -439,7 +445,8 @@ struct ServerSettings {
 
 impl ServerSettings {
     fn config(&self, protocols: Vec<Vec<u8>>, path: PathProfile) -> Result<ServerConfig, EndpointError> {
-        let mut tls = raw_key::server_config(&self.identity, Arc::clone(&self.allowlist))?;
+        let mut tls =
+            raw_key::server_config(&self.identity, Arc::clone(&self.allowlist), self.limits.post_quantum)?;
         tls.alpn_protocols = protocols;
 
         let streams = StreamLimits::new(self.limits, path);

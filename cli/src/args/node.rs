@@ -175,6 +175,9 @@ pub(crate) struct NodeArgs {
         help_heading = heading::JOIN
     )]
     pub(crate) trust_peer: Vec<(String, meetpoint::NodeId)>,
+    /// Whether to use the post-quantum key exchange with peers: `prefer`, `require` or `off`.
+    #[arg(long, env = "MEETPOINT_POST_QUANTUM", value_name = "MODE", default_value = "prefer", help_heading = heading::NETWORK)]
+    pub(crate) post_quantum: meetpoint::PostQuantum,
     /// Cluster to join.
     ///
     /// Defaults to the cluster in the audience of the pass, or else to `default`.

@@ -110,6 +110,7 @@ pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
         .port_mapping(!args.no_port_mapping)
         .dormant(args.dormant)
         .relay_only(args.relay_only)
+        .post_quantum(args.post_quantum)
         .insecure_http(args.insecure_http);
     builder = args.cluster.iter().fold(builder, meetpoint::Builder::cluster);
     builder = args.name.iter().fold(builder, meetpoint::Builder::name);

@@ -93,6 +93,7 @@ impl Broker {
                 traceparent: None,
                 permit: cluster.first_permit(own, peer),
                 page: peer.page_ip.map(|ip| vec![ip]),
+                peer_revision: Some(peer.revision),
             };
 
         // At least one side must send first. If both nodes are reachable, the requester does.

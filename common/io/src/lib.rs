@@ -21,6 +21,7 @@ pub mod http;
 #[cfg(feature = "local")]
 pub mod local;
 pub mod nat64;
+pub mod post_quantum;
 pub mod proxy;
 pub mod route;
 #[cfg(feature = "text")]

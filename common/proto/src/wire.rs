@@ -81,7 +81,11 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// supports [`ClientMessage::DialBackInconclusive`].
 ///
 /// Since revision 8 a node accepts more than 256 concurrent tickets.
-pub const REVISION: u16 = 8;
+///
+/// Since revision 9 a node supports X25519MLKEM768, and responds early to a ClientHello of two packets.
+pub const REVISION: u16 = 9;
+/// The first revision that responds early to a ClientHello with a hybrid key share.
+pub const TAKES_HYBRID_HELLO: u16 = 9;
 /// The first revision whose limit on concurrent tickets grows with the maximum number of peers.
 pub const TAKES_MANY_TICKETS: u16 = 8;
 /// The first revision that supports NAT traversal and classification with one server address.

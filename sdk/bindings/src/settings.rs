@@ -52,6 +52,7 @@ fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
             let (peer, id) = value.split_once('=').ok_or_else(|| wrong(name, "expected NAME=ID"))?;
             builder.trust_peer(peer, read(name, id)?)
         }
+        "post_quantum" => builder.post_quantum(read(name, value)?),
         "capability" => builder.capability(value),
         "datacenter" => builder.datacenter(value),
         "rack" => builder.rack(value),

@@ -111,6 +111,8 @@ export interface JoinOptions extends AbortOptions {
   trustIssuer?: string | readonly string[];
   /** The IDs of trusted peers by name. The node rejects others, unless `trustIssuer` accepts them. */
   trustPeer?: Readonly<Record<string, string>>;
+  /** Whether connections to peers use a post-quantum key exchange. Defaults to "prefer". */
+  postQuantum?: "prefer" | "require" | "off";
   /** The network type that the node declares. */
   networkType?: string;
   /** The network type that the cluster must have. */

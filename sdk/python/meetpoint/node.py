@@ -84,6 +84,7 @@ class Node(Protocol):
 
     With `trust_issuer` or `trust_peer`, the node verifies its peers itself, and rejects all others.
     `trust_issuer` takes Ed25519 public keys as PEM text, and `trust_peer` maps names to node IDs.
+    `post_quantum` selects the key exchange with peers: "prefer" (the default), "require" or "off".
     """
 
     def __init__(
@@ -129,6 +130,7 @@ class Node(Protocol):
         root_certificates: Texts = (),
         trust_issuer: Texts | None = None,
         trust_peer: Mapping[str, str] | None = None,
+        post_quantum: str | None = None,
     ) -> None:
         given = {setting: value for setting, value in locals().items() if setting not in ("self", "__class__", "fetch_pass")}
         if fetch_pass is not None and not callable(fetch_pass):

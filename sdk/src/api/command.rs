@@ -95,4 +95,6 @@ pub(crate) struct HeadStart {
     pub(crate) permit: Permit,
     /// The estimated round-trip time.
     pub(crate) rtt: Duration,
+    /// Whether the peer can only respond early to a ClientHello that fits into one packet.
+    pub(crate) needs_one_packet: bool,
 }

@@ -172,9 +172,9 @@ impl Dialer {
             tokio::select! {
                 biased;
                 answer = &mut answer => answer,
-                Ok(HeadStart { peer, permit, rtt }) = may_start => {
+                Ok(HeadStart { peer, permit, rtt, needs_one_packet }) = may_start => {
                     if allows(&permit, Direction::Outbound, protocol) {
-                        early = self.quic.start_early(peer, rtt, protocol.as_bytes());
+                        early = self.quic.start_early(peer, rtt, protocol.as_bytes(), needs_one_packet);
                     }
                     answer.await
                 }

@@ -27,7 +27,7 @@ impl Driver {
             && !self.parts.is_relay_only
             && self.parts.mux.begin_head_start(now, &peer, route, Evidence::Check)
         {
-            self.parts.mux.accept_one_initial(now, &peer, route);
+            self.parts.mux.accept_client_hello(now, &peer, route);
         }
     }
 
@@ -47,8 +47,10 @@ impl Driver {
             && self.parts.mux.begin_head_start(Instant::now(), &peer, route, evidence)
         {
             let (_, caller) = self.head_starts.remove(index);
+            let needs_one_packet = agent.needs_short_hello(&peer, pair);
+
             // The call may have been cancelled just now.
-            let _ = caller.send(HeadStart { peer, permit: agent.peer_permit(&peer), rtt });
+            let _ = caller.send(HeadStart { peer, permit: agent.peer_permit(&peer), rtt, needs_one_packet });
         }
     }
 

@@ -69,13 +69,21 @@ pub enum ConnectError {
          `receive_budget` and `receive_budget_per_peer`"
     )]
     OverBudget,
+    /// One of the two nodes requires the post-quantum key exchange, and the other does not offer it.
+    ///
+    /// See [`Builder::post_quantum`](crate::Builder::post_quantum).
+    #[error(
+        "one of the two nodes requires the post-quantum key exchange, and the other does not offer it; \
+         upgrade that node, or check the `post_quantum` setting of both"
+    )]
+    KeyExchange,
 }
 
 impl ConnectError {
     /// Returns `true` if connecting again may succeed without a change of configuration.
     #[must_use]
     pub fn is_transient(&self) -> bool {
-        !matches!(self, Self::ProtocolNotAccepted | Self::Closing)
+        !matches!(self, Self::ProtocolNotAccepted | Self::Closing | Self::KeyExchange)
     }
 }
 
@@ -87,6 +95,9 @@ impl From<ConnectionError> for ConnectError {
             ConnectionError::TransportError(error) if error.code == access_denied() => Self::WrongKey,
             ConnectionError::ConnectionClosed(close) if close.error_code == no_application_protocol() => {
                 Self::ProtocolNotAccepted
+            }
+            ConnectionError::ConnectionClosed(close) if close.error_code == handshake_failure() => {
+                Self::KeyExchange
             }
             ConnectionError::ApplicationClosed(close) if close.error_code == CLOSE_NOT_ACCEPTED => {
                 Self::ProtocolNotAccepted
@@ -120,4 +131,9 @@ fn access_denied() -> TransportErrorCode {
 /// The error of a handshake whose accepting side does not know the protocol (RFC 7301, section 3.2).
 fn no_application_protocol() -> TransportErrorCode {
     TransportErrorCode::crypto(rustls::AlertDescription::NoApplicationProtocol.into())
+}
+
+/// The error of a handshake without common parameters. Between nodes, only the groups can differ.
+fn handshake_failure() -> TransportErrorCode {
+    TransportErrorCode::crypto(rustls::AlertDescription::HandshakeFailure.into())
 }

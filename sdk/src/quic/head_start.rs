@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use quinn::Connecting;
 use web_time::{Duration, Instant};
 
-use super::{Liveness, Quic, SERVER_NAME};
+use super::{Liveness, PostQuantum, Quic, SERVER_NAME};
 use crate::socket::paths::SyntheticAddr;
 
 /// The number of round trips within which the path must be verified. After that, QUIC would soon
@@ -41,8 +41,22 @@ impl EarlyHandshake {
 
 impl Quic {
     /// Starts a handshake with a peer that has no path yet. `rtt` is an estimate.
-    pub(crate) fn start_early(&self, peer: NodeId, rtt: Duration, protocol: &[u8]) -> Option<EarlyHandshake> {
-        let config = self.client_config(&peer, rtt, protocol, Liveness::WATCHED).ok()?;
+    ///
+    /// A hybrid key share takes two packets. If `needs_one_packet` is set, it is only offered if the
+    /// application requires it.
+    pub(crate) fn start_early(
+        &self,
+        peer: NodeId,
+        rtt: Duration,
+        protocol: &[u8],
+        needs_one_packet: bool,
+    ) -> Option<EarlyHandshake> {
+        let post_quantum = match self.limits.post_quantum {
+            PostQuantum::Prefer if needs_one_packet => PostQuantum::Off,
+            configured => configured,
+        };
+        let config = self.client_config(&peer, rtt, protocol, Liveness::WATCHED, post_quantum).ok()?;
+
         let addr = SyntheticAddr::of(&peer).socket_addr();
         let connecting = Mutex::new(Some(self.endpoint.connect_with(config, addr, SERVER_NAME).ok()?));
         let attempt =

@@ -17,6 +17,7 @@ use rustls::{
     ServerConfig, SignatureScheme,
 };
 
+use super::PostQuantum;
 use super::allowlist::PeerAllowlist;
 use crate::key::NodeKey;
 
@@ -40,8 +41,12 @@ pub(crate) fn certified_key(key: &NodeKey) -> Result<Arc<CertifiedKey>, Error> {
 }
 
 /// TLS of the connecting side: proves `identity`, accepts only `peer`.
-pub(crate) fn client_config(identity: &Arc<CertifiedKey>, peer: NodeId) -> Result<ClientConfig, Error> {
-    let mut config = ClientConfig::builder_with_provider(Arc::new(provider()))
+pub(crate) fn client_config(
+    identity: &Arc<CertifiedKey>,
+    peer: NodeId,
+    post_quantum: PostQuantum,
+) -> Result<ClientConfig, Error> {
+    let mut config = ClientConfig::builder_with_provider(provider_for(post_quantum))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(RawKeyVerifier::new(Accepts::Only(peer))))
@@ -55,8 +60,9 @@ pub(crate) fn client_config(identity: &Arc<CertifiedKey>, peer: NodeId) -> Resul
 pub(crate) fn server_config(
     identity: &Arc<CertifiedKey>,
     allowlist: Arc<PeerAllowlist>,
+    post_quantum: PostQuantum,
 ) -> Result<ServerConfig, Error> {
-    let mut config = ServerConfig::builder_with_provider(Arc::new(provider()))
+    let mut config = ServerConfig::builder_with_provider(provider_for(post_quantum))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_client_cert_verifier(Arc::new(RawKeyVerifier::new(Accepts::PeerAllowlist(allowlist))))
         .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(Arc::clone(identity))));
@@ -65,6 +71,10 @@ pub(crate) fn server_config(
     // A page always gets its preferred cipher, because native nodes follow the client's order.
     config.ignore_client_order = cfg!(target_family = "wasm");
     Ok(config)
+}
+
+fn provider_for(post_quantum: PostQuantum) -> Arc<CryptoProvider> {
+    Arc::new(CryptoProvider { kx_groups: post_quantum.groups(), ..provider() })
 }
 
 /// The key that the other end of a connection has proven.

@@ -21,6 +21,7 @@ mod budget;
 mod datagrams;
 #[cfg(target_os = "linux")]
 mod jumbo;
+mod key_exchange;
 mod linger;
 mod paths;
 mod protocols;
@@ -77,10 +78,13 @@ impl Node {
     }
 
     fn with(secret: u8, addrs: BindAddrs, path_loss_timeout: Duration) -> Self {
+        Self::with_limits(secret, addrs, QuicLimits { path_loss_timeout, ..QuicLimits::default() })
+    }
+
+    fn with_limits(secret: u8, addrs: BindAddrs, limits: QuicLimits) -> Self {
         let key = NodeKey::from_secret(&[secret; 32]);
         let (mux, stun) = Mux::bind(addrs, &key.id(), Arc::default(), Arc::default()).unwrap();
         let allowlist = Arc::<PeerAllowlist>::default();
-        let limits = QuicLimits { path_loss_timeout, ..QuicLimits::default() };
         let (quic, acceptor) = Quic::start(Arc::clone(&mux), &key, Arc::clone(&allowlist), limits).unwrap();
         let accepting = quic.accept(DEFAULT_PROTOCOL.as_bytes()).unwrap();
         Self { id: key.id(), mux, allowlist, quic, acceptor, stun, _accepting: accepting }

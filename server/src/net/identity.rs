@@ -190,8 +190,11 @@ impl Identity {
         self: &Arc<Self>,
         protocols: &[&[u8]],
     ) -> Result<Arc<ServerConfig>, IdentityError> {
-        let provider = Arc::new(default_provider());
-        let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+        let mut provider = default_provider();
+        provider.kx_groups.insert(0, meetpoint_io::post_quantum::X25519MLKEM768);
+
+        let builder =
+            ServerConfig::builder_with_provider(Arc::new(provider)).with_safe_default_protocol_versions()?;
         let resolver = Arc::clone(self);
         let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();

@@ -57,6 +57,9 @@ pub struct Introduction {
     /// Set if the peer is a page. Lists the IP addresses at which the server has seen the page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page: Option<Vec<IpAddr>>,
+    /// The peer's protocol revision. Older servers omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_revision: Option<u16>,
 }
 
 /// Ports of an address that the server has observed.

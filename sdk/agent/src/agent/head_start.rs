@@ -1,5 +1,6 @@
 //! Decides when a QUIC handshake may begin on a pair that is not verified yet.
 
+use meetpoint_proto::wire::TAKES_HYBRID_HELLO;
 use meetpoint_proto::{NodeId, addr};
 use web_time::{Duration, Instant};
 
@@ -25,6 +26,14 @@ impl Agent {
         } else {
             (pair.base == Base::Main && !self.relays.allocations().is_relay(pair.remote)).then_some(rtt)
         }
+    }
+
+    /// Returns whether a ClientHello of two packets on `pair` would cost a round trip, because the
+    /// peer is not known to process more than one packet from an unverified relay address.
+    #[must_use]
+    pub fn needs_short_hello(&self, peer: &NodeId, pair: CandidatePair) -> bool {
+        self.relays.allocations().is_stream(pair.base)
+            && self.peers.get(peer).is_none_or(|peer| peer.revision < TAKES_HYBRID_HELLO)
     }
 
     /// Returns whether this node may respond to a handshake on a pair from [`Output::Hear`].

@@ -47,6 +47,8 @@ pub(super) struct Peer {
     /// The peer's identity, if this node has verified it and it has not expired.
     pub(super) claims: Option<Box<PeerClaims>>,
     pub(super) capabilities: Vec<Capability>,
+    /// The peer's protocol revision, or 0 if it is unknown.
+    pub(super) revision: u16,
     /// Whether the peer has stayed online since its introduction. After a peer leaves, another node
     /// may take its name.
     pub(super) is_present: bool,
@@ -191,6 +193,7 @@ impl Agent {
             name: certificate.name.clone(),
             claims: None,
             capabilities: Vec::new(),
+            revision: 0,
             is_present: true,
             member_until_unix_s: 0,
             last_request: None,
@@ -198,6 +201,7 @@ impl Agent {
             path: PathAgent::new(self.id, id),
         });
         peer.is_present = true;
+        peer.revision = introduction.peer_revision.unwrap_or_default();
         peer.capabilities.clone_from(&certificate.capabilities);
         peer.member_until_unix_s = peer.member_until_unix_s.max(certificate.not_after_unix_s);
         if !introduced.is_requested {

@@ -367,6 +367,7 @@ impl Agent {
             traceparent: None,
             permit: None,
             page: None,
+            peer_revision: None,
         };
         self.introduced_by_peer(now, introduction);
         Some(())

@@ -22,6 +22,7 @@ fn settings_are_parsed_and_checked() {
         ("port_mapping", "false", ""),
         ("protocol", "chat/1", ""),
         ("trust_peer", "bob", "trust_peer: expected NAME=ID"),
+        ("post_quantum", "require", ""),
         ("max_peers", "1000", ""),
         ("max_peers", "-1", "max_peers: invalid digit found in string"),
         ("max_streams", "1000", ""),

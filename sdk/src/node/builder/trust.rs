@@ -1,4 +1,5 @@
-//! Builder methods that protect a node's connections from a compromised server.
+//! Builder methods that protect a node's connections from a compromised server, and from later
+//! decryption.
 
 use meetpoint_agent::TrustAnchors;
 use meetpoint_proto::text::trim;
@@ -6,6 +7,7 @@ use meetpoint_proto::{NodeId, NodeName};
 
 use super::Builder;
 use crate::node::start_error::StartError;
+use crate::quic::PostQuantum;
 
 impl Builder {
     /// Accepts only peers that have a valid [pass](Builder::pass) from this issuer, or that are
@@ -54,6 +56,25 @@ impl Builder {
     /// ```
     pub fn trust_peer(mut self, name: impl Into<String>, id: NodeId) -> Self {
         self.trusted_peers.push((name.into(), id));
+        self
+    }
+
+    /// Sets whether connections to peers use the post-quantum key exchange X25519MLKEM768.
+    ///
+    /// It keeps recorded traffic secret even from a future quantum computer. The default is
+    /// [`PostQuantum::Prefer`], which falls back to X25519 for older peers. A compromised server can
+    /// sometimes cause that fallback, so use [`PostQuantum::Require`] if you depend on the protection.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(builder: meetpoint::Builder) -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = builder.post_quantum(meetpoint::config::PostQuantum::Require).start().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn post_quantum(mut self, mode: PostQuantum) -> Self {
+        self.quic.post_quantum = mode;
         self
     }
 

@@ -11,7 +11,7 @@ use super::PathController;
 use super::simulation::Simulation;
 use crate::key::NodeKey;
 use crate::quic::allowlist::PeerAllowlist;
-use crate::quic::{PathProfile, QuicLimits, StreamLimits, raw_key, transport_config};
+use crate::quic::{PathProfile, PostQuantum, QuicLimits, StreamLimits, raw_key, transport_config};
 
 const DURATION: Duration = Duration::from_secs(15);
 const DSL: Line = Line::clean(20, 40);
@@ -43,8 +43,14 @@ fn start_download(simulation: &mut Simulation, transport: TransportConfig) {
     let allowlist = Arc::<PeerAllowlist>::default();
     assert!(allowlist.admit(key.id()));
 
-    let client = QuicClientConfig::try_from(raw_key::client_config(&identity, key.id()).unwrap()).unwrap();
-    let server = QuicServerConfig::try_from(raw_key::server_config(&identity, allowlist).unwrap()).unwrap();
+    let client = QuicClientConfig::try_from(
+        raw_key::client_config(&identity, key.id(), PostQuantum::default()).unwrap(),
+    )
+    .unwrap();
+    let server = QuicServerConfig::try_from(
+        raw_key::server_config(&identity, allowlist, PostQuantum::default()).unwrap(),
+    )
+    .unwrap();
     let mut client = ClientConfig::new(Arc::new(client));
     let mut server = ServerConfig::with_crypto(Arc::new(server));
     let transport = Arc::new(transport);

@@ -276,7 +276,7 @@ async fn first_packet_waits_for_the_verification_of_its_source() {
 }
 
 #[tokio::test]
-async fn a_head_start_only_sends_two_initial_packets() {
+async fn a_head_start_only_sends_a_few_initial_packets() {
     let a = Node::new(1);
     let peer = NodeKey::from_secret(&[2; 32]).id();
     let unverified = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -287,7 +287,7 @@ async fn a_head_start_only_sends_two_initial_packets() {
         "the limit cannot be renewed"
     );
 
-    let _early = a.quic.start_early(peer, MIN_INITIAL_RTT, DEFAULT_PROTOCOL.as_bytes()).unwrap();
+    let _early = a.quic.start_early(peer, MIN_INITIAL_RTT, DEFAULT_PROTOCOL.as_bytes(), false).unwrap();
     wait_until("retransmissions are dropped", || a.stats().no_path >= 2).await;
 
     // This datagram marks the end of what was sent.
@@ -298,7 +298,7 @@ async fn a_head_start_only_sends_two_initial_packets() {
         assert_eq!(buffer[0] >> 4, 0xC, "only Initial packets are sent");
         packets += 1;
     }
-    assert!((1..=2).contains(&packets), "{packets}");
+    assert!((2..=4).contains(&packets), "{packets}");
 }
 
 #[tokio::test]
@@ -314,7 +314,7 @@ async fn a_lost_head_start_is_repeated_on_the_verified_path() {
         Evidence::Check
     ));
 
-    let _early = a.quic.start_early(b.id, MAX_INITIAL_RTT, protocol).unwrap();
+    let _early = a.quic.start_early(b.id, MAX_INITIAL_RTT, protocol, false).unwrap();
     let mut first = [0; 2048];
     let len = unverified.recv(&mut first).await.unwrap();
 
@@ -341,7 +341,7 @@ async fn a_head_start_on_the_wrong_candidate_moves_once_to_the_source_of_a_check
     let mut buffer = [0; 2048];
 
     assert!(a.mux.begin_head_start(Instant::now(), &peer, route(&guessed), Evidence::Candidate));
-    let _early = a.quic.start_early(peer, MAX_INITIAL_RTT, DEFAULT_PROTOCOL.as_bytes()).unwrap();
+    let _early = a.quic.start_early(peer, MAX_INITIAL_RTT, DEFAULT_PROTOCOL.as_bytes(), false).unwrap();
     let len = guessed.recv(&mut buffer).await.unwrap();
     let first = buffer[..len].to_vec();
 
@@ -363,14 +363,14 @@ async fn an_early_response_does_not_complete_the_handshake_at_the_accepting_side
     assert!(b.allowlist.admit(a.id));
     b.mux.paths().accept_from(&a.id, CandidatePair::main(a.addr())).unwrap();
     assert!(b.mux.begin_head_start(Instant::now(), &a.id, route, Evidence::Check));
-    b.mux.accept_one_initial(Instant::now(), &a.id, route);
+    b.mux.accept_client_hello(Instant::now(), &a.id, route);
 
     let connecting = async {
         let connection = a.quic.connect_by_default(&b.id, MAX_INITIAL_RTT).await.unwrap();
         wait_until("the last flight has arrived", || b.mux.stats().unverified >= 3).await;
 
         // A further check must not deliver that flight.
-        b.mux.accept_one_initial(Instant::now(), &a.id, route);
+        b.mux.accept_client_hello(Instant::now(), &a.id, route);
         sleep(Duration::from_millis(100)).await;
         connection
     };

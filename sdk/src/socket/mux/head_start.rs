@@ -24,9 +24,9 @@ use crate::socket::paths::{Route, SyntheticAddr};
 
 /// The maximum number of peers that have a head start at the same time.
 const MAX_PEERS: usize = 64;
-/// The maximum number of packets in a head start. The connecting side normally needs one, and the
-/// accepting side two.
-const MAX_PACKETS: usize = 2;
+/// The maximum number of packets in a head start. With a hybrid key share, the connecting side
+/// needs two. The accepting side needs two more, for an acknowledgement and for its first data.
+const MAX_PACKETS: usize = 4;
 /// How long a head start lasts. This is the lifetime of a ticket.
 const MAX_AGE: Duration = Duration::from_secs(10);
 

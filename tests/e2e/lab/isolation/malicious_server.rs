@@ -198,6 +198,7 @@ impl Session<'_> {
             probe: false,
             permit: None,
             page: None,
+            peer_revision: None,
             traceparent: None,
         };
         self.send(&ServerMessage::Introduction(Box::new(introduction)));

@@ -321,6 +321,7 @@ impl Rig {
             traceparent: None,
             permit: None,
             page: None,
+            peer_revision: None,
         }
     }
 

@@ -166,7 +166,9 @@ impl Sending {
 
             match &error {
                 _ if self.recipient.state.lock().is_absent() => denied_since = None,
-                ConnectError::Handshake(HandshakeError::ProtocolNotAccepted) => {
+                ConnectError::Handshake(
+                    HandshakeError::ProtocolNotAccepted | HandshakeError::KeyExchange,
+                ) => {
                     return Err(MissedReason::Unsupported);
                 }
                 // Two nodes that are shutting down reject each other, and would both keep waiting.
