@@ -60,6 +60,9 @@
 mod addons;
 mod broker;
 mod config;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod http;
 mod lifecycle;
 mod net;
@@ -88,9 +91,6 @@ pub use config::{
     SeedArgs, SeedTiming, ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles,
     TurnsPort,
 };
-#[cfg(feature = "fuzzing")]
-#[doc(hidden)]
-pub use http::listener::fuzzing;
 pub use http::state::member::Member;
 pub use lifecycle::config_reload::{ConfigSource, ReloadedConfig};
 pub use lifecycle::controls::Controls;

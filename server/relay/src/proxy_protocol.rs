@@ -20,11 +20,11 @@ const PEEK_BYTES: usize = 107;
 
 /// A header at the beginning of a connection.
 #[derive(Debug, PartialEq, Eq)]
-struct Header {
+pub struct Header {
     /// The header's length in bytes.
-    len: usize,
+    pub len: usize,
     /// `None`: the proxy itself connects, for example to see whether this server is there.
-    client: Option<SocketAddr>,
+    pub client: Option<SocketAddr>,
 }
 
 /// Consumes the header of a connection from `peer` and returns the client's address, or `peer` if there is no header or it names no client.
@@ -46,10 +46,21 @@ pub async fn read_client_addr(
     if !is_trusted {
         return Err(io::ErrorKind::PermissionDenied.into());
     }
-    let header = if first.starts_with(V1_SIGNATURE) { parse_v1(first) } else { parse_v2(first) };
-    let Header { len, client } = header.ok_or(io::ErrorKind::InvalidData)?;
+    let Header { len, client } = parse(first).ok_or(io::ErrorKind::InvalidData)?;
     stream.read_exact(&mut vec![0; len]).await?;
     Ok(client.map_or(peer, addr::unmap))
+}
+
+/// Parses the header at the start of a connection. Returns `None` if it is missing or malformed.
+#[must_use]
+pub fn parse(first: &[u8]) -> Option<Header> {
+    if first.starts_with(V1_SIGNATURE) {
+        parse_v1(first)
+    } else if first.starts_with(V2_SIGNATURE) {
+        parse_v2(first)
+    } else {
+        None
+    }
 }
 
 /// Parses the text form: `PROXY TCP4 192.0.2.7 192.0.2.1 40001 443`, followed by CR and LF.
@@ -70,7 +81,11 @@ fn parse_v1(first: &[u8]) -> Option<Header> {
 /// Parses the binary form: version and command, address family, length of the rest; then both addresses and both ports, the client's first.
 fn parse_v2(first: &[u8]) -> Option<Header> {
     let (&[command, family, high, low], rest) = first[V2_SIGNATURE.len()..].split_first_chunk()?;
-    let len = V2_SIGNATURE.len() + 4 + usize::from(u16::from_be_bytes([high, low]));
+    let declared = usize::from(u16::from_be_bytes([high, low]));
+    let len = V2_SIGNATURE.len() + 4 + declared;
+
+    // The bytes after the header come from the client, so they must not supply the address.
+    let rest = &rest[..declared.min(rest.len())];
     let port = |at: usize| Some(u16::from_be_bytes(*rest.get(at..)?.first_chunk()?));
     let client = match (command, family) {
         (0x20, _) => None,

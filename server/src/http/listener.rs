@@ -2,7 +2,7 @@
 
 pub(crate) mod arrival;
 #[cfg(feature = "fuzzing")]
-pub mod fuzzing;
+pub(crate) mod fuzzing;
 pub(crate) mod handoff;
 pub(crate) mod serve;
 pub(crate) mod tls;

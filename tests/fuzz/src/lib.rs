@@ -20,8 +20,11 @@ mod meeting;
 mod message;
 mod mutate;
 mod node;
+mod passes;
 mod pipe;
+mod proxy_protocol;
 mod relay_client;
+mod seed_link;
 mod server;
 mod signal;
 mod stream;
@@ -39,7 +42,10 @@ pub use meeting::meeting;
 pub use message::{stun_address, stun_message};
 pub use mutate::{SeededRng, mutate};
 pub use node::{flow, lan, report, router, seed_list};
+pub use passes::{jwk_set, pass};
+pub use proxy_protocol::proxy_protocol;
 pub use relay_client::{is_relayed, relay_client};
+pub use seed_link::seed_link;
 pub use server::{SEED, play, server};
 pub use signal::signal;
 pub use stream::stream;
@@ -198,9 +204,14 @@ const WEBSOCKET_WORDS: &[&[u8]] =
 const DTLS_WORDS: &[&[u8]] = &[b"\x16\xFE\xFD\0\0", b"\x17\xFE\xFD\0\x01", b"\x2E", b"\x2F", COOKIE];
 /// The headers of a first, middle and last fragment, and of FORWARD-TSN.
 const SCTP_WORDS: &[&[u8]] = &[&[0, 6, 0, 20], &[0, 4, 0, 20], &[0, 5, 0, 20], &[192, 0, 0, 8], &[0xFF; 4]];
+const PASS_WORDS: &[&[u8]] =
+    &[b"\"tags\":[", b"\"nbf\":", b"\"crit\":[],", b"1e99", b"-1", b"null", b"\\u0000", b"*", b"\n", b"."];
+const KEY_WORDS: &[&[u8]] =
+    &[b"\"d\":\"\",", b"\"alg\":\"PS256\",", b"\"use\":\"enc\",", b"P-384", b"RSA", b"AAAA", b"PRIVATE"];
+const PROXY_WORDS: &[&[u8]] = &[b"TCP6 ", b"UNKNOWN", b"::1 ", b"\r\n", &[0x21, 0x21], &[0x20, 0], &[0, 0]];
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 24] = [
+pub const TARGETS: [Target; 28] = [
     Target { name: "agent", run: agent, max_len: 1024, share: 1, words: STUN_WORDS },
     Target { name: "certificate", run: certificate, max_len: 256, share: 4, words: TEXT_WORDS },
     Target { name: "cidr", run: cidr, max_len: 128, share: 100, words: TEXT_WORDS },
@@ -208,12 +219,16 @@ pub const TARGETS: [Target; 24] = [
     Target { name: "flow", run: flow, max_len: 512, share: 50, words: &[&[0xF7]] },
     Target { name: "frames", run: frames, max_len: 4096, share: 25, words: FRAME_WORDS },
     Target { name: "join_token", run: join_token, max_len: 300, share: 25, words: TEXT_WORDS },
+    Target { name: "jwk_set", run: jwk_set, max_len: 2048, share: 25, words: KEY_WORDS },
     Target { name: "lan", run: lan, max_len: 1300, share: 50, words: LAN_WORDS },
     Target { name: "meeting", run: meeting, max_len: 4096, share: 10, words: MEETING_WORDS },
+    Target { name: "pass", run: pass, max_len: 2048, share: 10, words: PASS_WORDS },
+    Target { name: "proxy_protocol", run: proxy_protocol, max_len: 107, share: 100, words: PROXY_WORDS },
     Target { name: "relay_client", run: relay_client, max_len: 1024, share: 1, words: RELAY_WORDS },
     Target { name: "report", run: report, max_len: 600, share: 50, words: REPORT_WORDS },
     Target { name: "router", run: router, max_len: 2048, share: 50, words: ROUTER_WORDS },
     Target { name: "sctp", run: sctp, max_len: 4096, share: 25, words: SCTP_WORDS },
+    Target { name: "seed_link", run: seed_link, max_len: 2048, share: 25, words: FRAME_WORDS },
     Target { name: "seed_list", run: seed_list, max_len: 2048, share: 25, words: LIST_WORDS },
     Target { name: "server", run: server, max_len: 2048, share: 10, words: PLAY_WORDS },
     Target { name: "signal", run: signal, max_len: 800, share: 50, words: &[b"\r\n", b".local", b" ", b":"] },

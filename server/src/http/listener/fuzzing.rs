@@ -1,6 +1,4 @@
-//! Entry points for the fuzz targets in `tests/fuzz`.
-//!
-//! These functions are not part of the public API.
+//! The listener's entry points for the fuzz targets.
 
 use std::io;
 use std::sync::Arc;

@@ -32,7 +32,7 @@ use crate::net::unverified_tls::{channel_binding, unverified_connector};
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Serialize, Deserialize)]
-struct HomeHello {
+pub(crate) struct HomeHello {
     /// The signature by the cluster's key.
     signature: Signature,
     /// The address at which the home server sees the seed.

@@ -90,7 +90,7 @@ fn folders_of(folder: &Path) -> Vec<String> {
 }
 
 targets!(
-    agent certificate cidr data_channel flow frames join_token lan meeting relay_client report router sctp
-    seed_list server signal stream stun_address stun_codecs
+    agent certificate cidr data_channel flow frames join_token jwk_set lan meeting pass proxy_protocol
+    relay_client report router sctp seed_link seed_list server signal stream stun_address stun_codecs
     stun_message tls username websocket words
 );

@@ -43,7 +43,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "broker",
             "lifecycle",
             "http",
-            "run",
+            "fuzzing run",
             "addons",
         ],
     ),
