@@ -47,6 +47,8 @@ pub(crate) fn temporary(args: &JoinArgs, command: &str, start_timeout: Duration)
 
 /// The builder of a node, without a name yet.
 pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
+    reject_trust_variables()?;
+
     let Login { rendezvous, cluster, join_token, fingerprints, insecure_http, known_servers, .. } =
         known(args)?;
     let mut builder = Builder::default().insecure_http(insecure_http).known_servers(known_servers);
@@ -60,6 +62,18 @@ pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
         None => token_of(&args.right.join_token_file)?,
     };
     Ok(token.into_iter().fold(builder, Builder::join_token))
+}
+
+/// Fails instead of trusting the server when the user expects peers to be verified.
+fn reject_trust_variables() -> Result<(), Failure> {
+    for name in ["MEETPOINT_TRUST_ISSUER", "MEETPOINT_TRUST_PEER"] {
+        if std::env::var_os(name).is_some_and(|value| !value.is_empty()) {
+            return Err(Failure::usage(format!(
+                "{name} is set, but only `meetpoint node` can verify its peers; unset it to run this command"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The server to join at, as [`resolve`] finds it, with the credentials.

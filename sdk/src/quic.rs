@@ -319,6 +319,7 @@ impl Quic {
 
             loop {
                 let route = self.paths.route_to(peer);
+                let is_early = early.is_some();
                 let connecting = early
                     .take()
                     .map_or_else(|| self.endpoint.connect_with(config.clone(), addr, SERVER_NAME), Ok)
@@ -332,7 +333,11 @@ impl Quic {
                 tokio::select! {
                     biased;
                     outcome = timeout(HANDSHAKE_TIMEOUT, connecting) => match outcome {
-                        Ok(connection) => return Ok(connection?),
+                        Ok(outcome) => match outcome.map_err(ConnectError::from) {
+                            // An early handshake may have omitted the hybrid key share.
+                            Err(ConnectError::KeyExchange) if is_early => {}
+                            outcome => return outcome,
+                        },
                         Err(_) if self.paths.route_to(peer).is_none() => return Err(ConnectError::TimedOut),
                         // The peer still responds to checks, so it or its link may only be busy.
                         Err(_) => {}

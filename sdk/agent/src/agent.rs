@@ -140,6 +140,8 @@ pub struct Agent {
     uses_permits: bool,
     /// Peers that the server has announced.
     present: BTreeSet<NodeId>,
+    /// When the pass of each listed peer expires, if this node verifies its peers.
+    listed_until: BTreeMap<NodeId, u64>,
     /// Peers that this node was introduced to, with their paths.
     peers: BTreeMap<NodeId, Peer>,
     /// The folded name of each entry in `peers`.
@@ -211,6 +213,7 @@ impl Agent {
             rooms: Rooms::default(),
             uses_permits: false,
             present: BTreeSet::new(),
+            listed_until: BTreeMap::new(),
             peers: BTreeMap::new(),
             peer_names: BTreeSet::new(),
             tickets: Tickets::default(),
@@ -553,6 +556,7 @@ impl Agent {
             }
             ServerMessage::PeerLeft { id, silent } => {
                 self.present.remove(&id);
+                self.listed_until.remove(&id);
                 if let Some(peer) = self.peers.get_mut(&id) {
                     peer.is_present = false;
                 }

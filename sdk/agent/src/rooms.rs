@@ -106,8 +106,8 @@ impl Room {
 
         self.missing.remove(&member.id);
         if let Err(reason) = self.verify(env, now, &mut member) {
-            env.event(Event::PeerRejected { id: member.id, reason });
-            return self.remove(env, member.id);
+            // A known member keeps its previous identity until that pass expires.
+            return env.event(Event::PeerRejected { id: member.id, reason });
         }
 
         if self.members.get(&member.id) != Some(&member) {

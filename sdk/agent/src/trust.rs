@@ -159,7 +159,7 @@ impl Verifier {
             return Err(PassError::Invalid("it is not signed by a key in `trust_issuer`".to_owned()));
         }
 
-        jwt.claims.check_times(self.unix_time(now).as_secs())?;
+        jwt.claims.check_period(self.unix_time(now).as_secs())?;
         jwt.peer_claims(&self.cluster, id)
     }
 

@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use meetpoint_io::time::sleep;
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::Outcome;
+use meetpoint_proto::name::means_node;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NodeId};
@@ -189,6 +190,7 @@ impl Dialer {
         };
 
         let answer = answer.map_err(|_| ConnectError::NodeEnded)?;
+        let answer = answer.and_then(|(peer, in_use)| Ok((self.requested_peer(&word, peer)?, in_use)));
         let (peer, in_use) = answer.map_err(|refusal| self.not_met(&word, refusal))?;
         let PathInfo { kind, rtt, elapsed, .. } = *self.shared.path(&peer).ok_or(QuicError::NoPath)?.borrow();
         let elapsed_ms = u32::try_from(elapsed.as_millis()).unwrap_or(u32::MAX);
@@ -204,6 +206,14 @@ impl Dialer {
             self.quic.connect_from(queue, early, &peer, rtt, protocol.as_bytes(), Liveness::WATCHED).await;
         in_use.set_reusable(matches!(quic, Ok(_) | Err(QuicError::ProtocolNotAccepted)));
         self.connection(Direction::Outbound, protocol, peer, quic?, in_use)
+    }
+
+    /// Checks that a request has led to the peer that this caller meant. Calls by name and by ID
+    /// share a request, and the server may since have given that name to another key.
+    fn requested_peer(&self, name_or_id: &str, peer: NodeId) -> Result<NodeId, Refusal> {
+        // Without a name, the path is already gone, and the caller gets an error for that instead.
+        let is_meant = self.shared.peer_name(&peer).is_none_or(|name| means_node(name_or_id, &peer, &name));
+        if is_meant { Ok(peer) } else { Err(Refusal::new(Code::PeerOffline)) }
     }
 
     /// Returns the step at which an attempt to connect to `peer` currently has to wait.

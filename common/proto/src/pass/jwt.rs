@@ -119,28 +119,43 @@ impl Claims {
         self.exp as u64
     }
 
-    /// Checks that the pass is valid at the given time.
+    /// Checks that the pass is valid at the given time, and that it was not issued in the future.
     ///
     /// # Errors
     ///
     /// Fails if it has expired or is not valid yet.
     pub fn check_times(&self, now_unix_s: u64) -> Result<(), PassError> {
-        for (name, time) in [("exp", Some(self.exp)), ("nbf", self.nbf), ("iat", self.iat)] {
-            let unix_s = time.unwrap_or_default() as u64;
-            if unix_s > MAX_UNIX_S {
-                return Err(invalid(format!("`{name}` must be {UNIX_TIME}, not milliseconds")));
-            }
+        check_time("iat", self.iat, now_unix_s)?;
+        self.check_period(now_unix_s)
+    }
 
-            let ahead_s = unix_s.saturating_sub(now_unix_s);
-            if name != "exp" && ahead_s > LEEWAY_S {
-                return Err(invalid(format!(
-                    "`{name}` is {ahead_s} s in the future; check that the clocks of the issuer and the \
-                     verifier are in sync"
-                )));
-            }
-        }
+    /// Like [`Self::check_times`], but ignores `iat`, because a device's clock may be slow.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the pass has expired or is not valid yet.
+    pub fn check_period(&self, now_unix_s: u64) -> Result<(), PassError> {
+        check_time("exp", Some(self.exp), u64::MAX)?;
+        check_time("nbf", self.nbf, now_unix_s)?;
         check_expiry(now_unix_s, self.until_unix_s())
     }
+}
+
+/// Checks that a claim is a time in seconds, and is not much later than `latest_unix_s`.
+fn check_time(name: &str, time: Option<f64>, latest_unix_s: u64) -> Result<(), PassError> {
+    let unix_s = time.unwrap_or_default() as u64;
+    if unix_s > MAX_UNIX_S {
+        return Err(invalid(format!("`{name}` must be {UNIX_TIME}, not milliseconds")));
+    }
+
+    let ahead_s = unix_s.saturating_sub(latest_unix_s);
+    if ahead_s > LEEWAY_S {
+        return Err(invalid(format!(
+            "`{name}` is {ahead_s} s in the future; check that the clocks of the issuer and the verifier \
+             are in sync"
+        )));
+    }
+    Ok(())
 }
 
 /// Decodes the header and the payload of a JWT without verifying them.

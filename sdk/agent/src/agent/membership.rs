@@ -37,6 +37,7 @@ impl Agent {
 
         self.env.has_session = true;
         self.present.clear();
+        self.listed_until.clear();
         self.reported_candidates = None;
         self.relay_list = RelayList::default();
 

@@ -23,6 +23,7 @@ use meetpoint_proto::{
 };
 use web_time::{Duration, Instant};
 
+use super::verification::Verified;
 use super::{Agent, Timer};
 use crate::api::{Base, CandidatePair, Event, Output, PathKind, Socket};
 use crate::path::{
@@ -45,7 +46,7 @@ pub(super) struct Peer {
     /// The peer's verified name, or else the name in its certificate.
     pub(super) name: NodeName,
     /// The peer's identity, if this node has verified it and it has not expired.
-    pub(super) claims: Option<Box<PeerClaims>>,
+    pub(super) verified: Option<Box<Verified>>,
     pub(super) capabilities: Vec<Capability>,
     /// The peer's protocol revision, or 0 if it is unknown.
     pub(super) revision: u16,
@@ -191,7 +192,7 @@ impl Agent {
         let id = certificate.node;
         let peer = self.peers.entry(id).or_insert_with(|| Peer {
             name: certificate.name.clone(),
-            claims: None,
+            verified: None,
             capabilities: Vec::new(),
             revision: 0,
             is_present: true,

@@ -70,6 +70,7 @@ impl Agent {
             }
             ServerMessage::Peers { peers } if peers.is_empty() => {
                 for id in std::mem::take(&mut self.power.unconfirmed) {
+                    self.listed_until.remove(&id);
                     if self.present.remove(&id) {
                         self.env.event(Event::PeerLeft { id, silent: true });
                     }

@@ -15,6 +15,33 @@ use crate::api::Event;
 use crate::path;
 use crate::trust::{TrustAnchors, Verifier};
 
+/// The identity of a peer that this node has verified.
+#[derive(Debug)]
+pub(super) struct Verified {
+    claims: PeerClaims,
+    /// The expiry of the first pass that granted something which a later one does not. Connections
+    /// keep the identity with which they were opened, so they must end by then.
+    outdated_unix_s: u64,
+}
+
+impl Verified {
+    fn new(claims: PeerClaims, previous: Option<&Self>) -> Self {
+        let outdated_unix_s = previous.map_or(u64::MAX, |previous| {
+            let old = &previous.claims;
+            let keeps_identity = old.name == claims.name
+                && old.attributes.owner == claims.attributes.owner
+                && old.attributes.tags.iter().all(|tag| claims.attributes.tags.contains(tag));
+
+            if keeps_identity { previous.outdated_unix_s } else { previous.until_unix_s() }
+        });
+        Self { claims, outdated_unix_s }
+    }
+
+    fn until_unix_s(&self) -> u64 {
+        self.claims.terms.until_unix_s.min(self.outdated_unix_s)
+    }
+}
+
 impl Agent {
     /// Makes the node reject all peers that it cannot verify using these anchors. `unix_ms` is the
     /// time of the local clock. Call this before any input.
@@ -80,8 +107,9 @@ impl Agent {
 
     pub(super) fn set_claims(&mut self, now: Instant, id: NodeId, claims: PeerClaims) {
         if let (Some(verifier), Some(peer)) = (&mut self.env.verifier, self.peers.get_mut(&id)) {
-            verifier.watch(now, claims.terms.until_unix_s);
-            peer.claims = Some(Box::new(claims));
+            let verified = Verified::new(claims, peer.verified.as_deref());
+            verifier.watch(now, verified.until_unix_s());
+            peer.verified = Some(Box::new(verified));
         }
     }
 
@@ -90,32 +118,41 @@ impl Agent {
         permit.pass = None;
 
         if self.env.verifier.is_some() {
-            let claims = self.peers.get(id).and_then(|peer| peer.claims.as_ref());
-            permit.peer = claims.map_or_else(Attributes::default, |claims| claims.attributes.clone());
+            let verified = self.peers.get(id).and_then(|peer| peer.verified.as_ref());
+            permit.peer = verified.map_or_else(Attributes::default, |peer| peer.claims.attributes.clone());
         }
         permit
     }
 
     /// Returns an entry of the peer list with its verified name, or `None` if it is not trusted.
-    pub(super) fn verified_entry(&self, now: Instant, mut peer: PeerInfo) -> Option<PeerInfo> {
+    pub(super) fn verified_entry(&mut self, now: Instant, mut peer: PeerInfo) -> Option<PeerInfo> {
         let pass = peer.pass.take();
 
-        if let Some(verifier) = &self.env.verifier {
-            peer.name = verifier.verify(now, peer.id, pass.as_ref()).ok()?.name.to_string();
+        if let Some(verifier) = &mut self.env.verifier {
+            let claims = verifier.verify(now, peer.id, pass.as_ref()).ok()?;
+            verifier.watch(now, claims.terms.until_unix_s);
+            self.listed_until.insert(peer.id, claims.terms.until_unix_s);
+            peer.name = claims.name.to_string();
         }
         Some(peer)
     }
 
-    /// Closes the paths to the peers with an expired pass, and removes them from the rooms.
+    /// Closes the paths to the peers with an expired pass, and removes them from all lists.
     pub(super) fn expire_passes(&mut self, now: Instant) {
         let Some(verifier) = &mut self.env.verifier else { return };
         verifier.begin_review();
 
         let mut expired = Vec::new();
         for (id, peer) in &mut self.peers {
-            if peer.claims.take_if(|claims| !verifier.watch(now, claims.terms.until_unix_s)).is_some() {
+            if peer.verified.take_if(|verified| !verifier.watch(now, verified.until_unix_s())).is_some() {
                 expired.push(*id);
             }
+        }
+        let unlisted =
+            self.listed_until.extract_if(.., |_, until_unix_s| !verifier.watch(now, *until_unix_s));
+        for (id, _) in unlisted.collect::<Vec<_>>() {
+            self.present.remove(&id);
+            self.env.event(Event::PeerLeft { id, silent: true });
         }
         self.rooms.expire_passes(&mut self.env, now);
 
