@@ -3,6 +3,7 @@
 
 #[cfg(all(target_os = "linux", feature = "cluster"))]
 pub(crate) mod deployment_files;
+pub(crate) mod dishonest;
 pub(crate) mod election;
 pub(crate) mod http;
 #[cfg(all(target_os = "linux", feature = "cluster"))]

@@ -42,3 +42,4 @@ mod package;
 mod paths;
 mod project;
 mod rig;
+mod trust;

@@ -4,6 +4,8 @@ pub(super) mod moderation;
 
 pub(super) mod expiry;
 
+mod trust;
+
 use std::convert::Infallible;
 use std::future::ready;
 use std::time::Duration;

@@ -20,3 +20,4 @@ mod rig;
 mod roam;
 mod servers;
 mod stale_socket;
+mod trust;
