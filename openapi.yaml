@@ -9343,6 +9343,8 @@ paths:
       security:
       - admin: []
       - scoped:
+        - relay-issue
+      - scoped:
         - relay-credentials
   /v1/relay/quotas:
     get:
@@ -9464,6 +9466,8 @@ paths:
       security:
       - admin: []
       - scoped:
+        - relay-quotas
+      - scoped:
         - relay-credentials
     delete:
       tags:
@@ -9507,6 +9511,8 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+      - scoped:
+        - relay-quotas
       - scoped:
         - relay-credentials
   /v1/relay/revocations/{user}:
@@ -10322,7 +10328,7 @@ paths:
                   last_used_unix_ms: null
                   name: backend
                   scopes:
-                  - relay-credentials
+                  - relay-issue
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -10358,7 +10364,7 @@ paths:
               expires_in_s: 86400
               name: backend
               scopes:
-              - relay-credentials
+              - relay-issue
         required: true
       responses:
         '201':
@@ -10375,7 +10381,7 @@ paths:
                   last_used_unix_ms: null
                   name: backend
                   scopes:
-                  - relay-credentials
+                  - relay-issue
                 value: mpk1aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
         '400':
           $ref: '#/components/responses/bad_json'
@@ -10963,9 +10969,11 @@ components:
       type: string
       description: |-
         A set of operations that an API token is allowed to perform. The `admin` scope includes all
-        other scopes.
+        other scopes. `relay-credentials` combines `relay-issue` and `relay-quotas`, and is deprecated.
       enum:
       - read
+      - relay-issue
+      - relay-quotas
       - relay-credentials
       - invite
       - seeds

@@ -13,9 +13,9 @@ export interface PeerIdentity {
   /** The peer's public key. Prefer it for authorization, because a name can be reassigned. */
   id: string;
   name: string;
-  /** The user who owns the peer, as provided by the server. */
+  /** The user who owns the peer, according to the server or to a verified pass. */
   owner: string | null;
-  /** The peer's tags, as provided by the server. */
+  /** The peer's tags, according to the server or to a verified pass. */
   tags: string[];
   /** The capabilities that the peer has declared itself. */
   capabilities: string[];
