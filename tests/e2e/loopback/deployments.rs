@@ -191,6 +191,9 @@ fn compose_passes_on_every_setting_of_the_server() {
         settings.split_whitespace().filter(|word| word.starts_with("MEETPOINT_")).collect();
     assert!(variables.contains(&"MEETPOINT_SEEDS"), "{settings}");
 
+    // A development server only listens on loopback, so it is of no use in a container.
+    variables.retain(|variable| *variable != "MEETPOINT_DEV");
+
     let tracing = include_str!("../../../docs/guides/traces.md").split('`');
     variables.extend(tracing.filter(|word| word.starts_with("OTEL_") && !word.contains(['*', '='])));
     variables.extend(["HTTPS_PROXY", "https_proxy", "http_proxy", "ALL_PROXY", "NO_PROXY", "no_proxy"]);
