@@ -305,6 +305,7 @@ async fn a_token_without_a_nonce_continues_only_the_login_of_its_node() {
         (json!({}), false),
         (json!({ "sid": "first", "sub": 43 }), false),
         (json!({ "sid": "first", "nonce": "another" }), false),
+        (json!({ "sid": "first", "events": { "backchannel-logout": {} } }), false),
     ] {
         control.send(&ClientMessage::Pass { pass: Pass(sign(8, &claims)) }).await;
         let response = control.until(|message| match message {

@@ -48,7 +48,10 @@ impl Service {
             return Ok(());
         }
 
-        if pass.jwt.claims.payload["nonce"].is_null()
+        // A logout token has no nonce either, but is marked by its `events` claim.
+        let payload = &pass.jwt.claims.payload;
+        if payload["nonce"].is_null()
+            && payload["events"].is_null()
             && let Some(login) = pass.login()
             && logins::has_used(self.store.reads(), pass.cluster, node, login, now.0 - LOGIN_LIFETIME_MS)
                 .await?

@@ -22,7 +22,8 @@ use crate::store::issuers::{IssuerKey, KeySource};
 
 /// Two consecutive requests fit into a node's handshake.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
-const MAX_BODY_BYTES: usize = 128 << 10;
+/// This leaves room for 256 keys with their certificates.
+const MAX_BODY_BYTES: usize = 1 << 20;
 const MAX_URL_BYTES: usize = 2_048;
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 
