@@ -82,12 +82,12 @@ function randomName(): string {
 }
 
 function toSettings(name: string, value: unknown): [string, string][] {
-  if (value === undefined || value === null) return [];
-
-  // An empty list would silently turn the verification off.
-  if (["trustIssuer", "trustPeer"].includes(name) && Object.keys(value).length === 0) {
+  // A missing or empty value would silently turn the verification off.
+  if (["trustIssuer", "trustPeer"].includes(name) && Object.keys(value ?? {}).length === 0) {
     throw new MeetpointError("argument", `${name} is empty; omit it to trust the server instead`);
   }
+  if (value === undefined || value === null) return [];
+
   if (name === "metadata" || name === "trustPeer") {
     return Object.entries(value).map((entry) => [snakeCase(name), entry.join("=")]);
   }

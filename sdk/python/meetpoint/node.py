@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from ssl import SSLContext
 
 _NOT_STARTED: Any = NotStarted("node")
+_OMITTED: Any = object()
 
 
 class Protocol:
@@ -128,18 +129,19 @@ class Node(Protocol):
         queue_connections: bool | None = None,
         port_mapping: bool | None = None,
         root_certificates: Texts = (),
-        trust_issuer: Texts | None = None,
-        trust_peer: Mapping[str, str] | None = None,
+        trust_issuer: Texts = _OMITTED,
+        trust_peer: Mapping[str, str] = _OMITTED,
         post_quantum: str | None = None,
     ) -> None:
         given = {setting: value for setting, value in locals().items() if setting not in ("self", "__class__", "fetch_pass")}
         if fetch_pass is not None and not callable(fetch_pass):
             raise ArgumentError("fetch_pass must be a callable that takes a node ID and returns a pass (JWT)")
         self._fetch_pass = fetch_pass
+        given = {setting: value for setting, value in given.items() if value is not _OMITTED}
         self._settings = list(pairs(given))
         for setting in ("trust_issuer", "trust_peer"):
-            # An empty collection would silently turn the verification off.
-            if given[setting] is not None and setting not in dict(self._settings):
+            # None or an empty collection would silently turn the verification off.
+            if setting in given and setting not in dict(self._settings):
                 raise ArgumentError(f"{setting} is empty; omit it to trust the server instead")
         self._name = name
         self._endpoint = self._connections = _NOT_STARTED

@@ -22,6 +22,7 @@ class Trust(unittest.IsolatedAsyncioTestCase):
                     await caller.connect(peer.id)
                 self.assertEqual(caught.exception.code, "untrusted_peer")
 
-    async def test_an_empty_list_does_not_turn_the_verification_off(self) -> None:
-        with self.assertRaisesRegex(ValueError, "trust_issuer"):
-            node("trust-nobody", trust_issuer=[])
+    async def test_a_missing_key_does_not_turn_the_verification_off(self) -> None:
+        for missing in ([], None):
+            with self.assertRaisesRegex(ValueError, "trust_issuer"):
+                node("trust-nobody", trust_issuer=missing)

@@ -40,7 +40,7 @@ impl FromStr for PostQuantum {
             "prefer" => Ok(Self::Prefer),
             "require" => Ok(Self::Require),
             "off" => Ok(Self::Off),
-            _ => Err(format!("expected `prefer`, `require` or `off`, but got {text:?}")),
+            _ => Err("expected `prefer`, `require` or `off`".to_owned()),
         }
     }
 }

@@ -23,6 +23,8 @@ export default {
     await fails(join({ key: "not a key" }), { kind: "start", message: /key/ });
     await fails(join({ portMapping: "off" }), { kind: "start", message: /`true` or `false`/ });
     await fails(join({ rootCertificates: [] }), { kind: "argument", message: /empty/ });
+    await fails(join({ trustIssuer: undefined }), { kind: "argument", message: /empty/ });
+    await fails(join({ trustPeer: {} }), { kind: "argument", message: /empty/ });
     await fails(join({ rootCertificates: "ca.pem" }), { kind: "start", message: /root.certificates/ });
     await fails(join({ joinToken: undefined }), { kind: "rejected", transient: false });
 

@@ -76,7 +76,8 @@ variable.
   `MEETPOINT_STUN=203.0.113.10:3478,203.0.113.11:3478`.
 * To set a flag that takes no value from the environment, use `true` or `false`:
   `MEETPOINT_OPEN_JOIN=true`.
-* Empty values are treated as unset. The values that Kubernetes injects for a service named
+* Empty values are treated as unset, except that an empty `MEETPOINT_TRUST_ISSUER` or
+  `MEETPOINT_TRUST_PEER` is an error. The values that Kubernetes injects for a service named
   `meetpoint`, such as `tcp://10.0.0.1:8080`, are also ignored.
 * Whitespace and quotes around the value of an environment variable are stripped, because
   `docker run --env-file` does not remove them. The exception is `MEETPOINT_ROOM`, which is used

@@ -88,11 +88,12 @@ pub enum MissedReason {
     /// The member did not open the channel within ten seconds.
     #[error("the member has not opened a channel with this name")]
     ChannelNotOpen,
-    /// The access rules do not allow this node to send to the member.
-    #[error("no access rule allows `connect` from this node to the member")]
+    /// The access rules do not allow this node to send to the member, or the member does not trust it.
+    #[error("no access rule allows `connect` from this node to the member, or the member does not trust it")]
     AccessDenied,
-    /// The member uses a version of the SDK that has no channels.
-    #[error("the member's SDK does not support messages; upgrade it")]
+    /// The member uses a version of the SDK that has no channels, or has no key exchange in common
+    /// with this node.
+    #[error("the member's SDK does not support messages; upgrade it, or check both `post_quantum` settings")]
     Unsupported,
 }
 
