@@ -26,3 +26,7 @@ class Trust(unittest.IsolatedAsyncioTestCase):
         for missing in ([], None):
             with self.assertRaisesRegex(ValueError, "trust_issuer"):
                 node("trust-nobody", trust_issuer=missing)
+
+
+if __name__ == "__main__":
+    unittest.main()
