@@ -27,8 +27,6 @@ use crate::input::secret_file;
 use crate::os::config_dir;
 use stored_login::Login;
 
-/// The variables with which `meetpoint node` verifies its peers.
-pub(crate) const TRUST_VARIABLES: [&str; 2] = ["MEETPOINT_TRUST_ISSUER", "MEETPOINT_TRUST_PEER"];
 /// Random characters in the name of a temporary node.
 const NAME_LEN: usize = 8;
 /// The server on this machine.
@@ -68,7 +66,7 @@ pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
 
 /// Fails instead of trusting the server when the user expects peers to be verified.
 fn reject_trust_variables() -> Result<(), Failure> {
-    for name in TRUST_VARIABLES {
+    for name in ["MEETPOINT_TRUST_ISSUER", "MEETPOINT_TRUST_PEER"] {
         if std::env::var_os(name).is_some_and(|value| !value.is_empty()) {
             return Err(Failure::usage(format!(
                 "{name} is set, but only `meetpoint node` can verify its peers; unset it to run this command"

@@ -159,14 +159,6 @@ pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
 
 /// Adds the settings with which the node verifies its peers.
 fn trust(mut builder: meetpoint::Builder, args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
-    // Other empty variables count as unset, but these would silently turn the verification off.
-    for name in crate::join::TRUST_VARIABLES {
-        let is_given = std::env::var_os(name).is_some();
-        if is_given && args.trust_issuer.is_empty() && args.trust_peer.is_empty() {
-            return Err(Failure::usage(format!("{name} is empty; unset it to trust the server instead")));
-        }
-    }
-
     for file in &args.trust_issuer {
         builder = builder.trust_issuer(secret_file::read("--trust-issuer", file)?);
     }

@@ -38,6 +38,10 @@ use crate::util::nearest::nearest;
 
 pub use error::LayerError;
 
+/// The flags and variables that pass an empty value on to their parser, which rejects it. Treating
+/// it as unset would silently turn off the verification of peers.
+const STRICT_FLAGS: [(&str, &str); 2] =
+    [("trust-issuer", "MEETPOINT_TRUST_ISSUER"), ("trust-peer", "MEETPOINT_TRUST_PEER")];
 /// The flag that names the file, by its id and its long name.
 const CONFIG_FLAG: &str = "config";
 /// Flags that print a page and set nothing.
@@ -128,7 +132,8 @@ impl Invocation {
             Some((name.to_owned(), clean(value)))
         });
         let is_setting = |value: &OsString| !value.is_empty() && !value.to_str().is_some_and(is_service_link);
-        let variables = set.filter(|(_, value)| is_setting(value)).collect();
+        let is_strict = |name: &OsString| STRICT_FLAGS.iter().any(|(_, variable)| name == variable);
+        let variables = set.filter(|(name, value)| is_setting(value) || is_strict(name)).collect();
         let argv = argv::normalize(&command, argv);
         Self { command, argv, variables }
     }
@@ -281,6 +286,10 @@ fn shown_path(text: &str) -> String {
     if may_be_secret(unquote(text)) { HIDDEN } else { text }.to_owned()
 }
 
+fn is_strict_flag(long: &str) -> bool {
+    STRICT_FLAGS.iter().any(|(flag, _)| *flag == long)
+}
+
 fn variable_addition(arg: &Arg, long: &str, name: &str, value: &OsStr) -> Result<Addition, LayerError> {
     let (key, name, shown) = (long.to_owned(), name.to_owned(), shown(arg, value.display()));
     if let Some(Err(reason)) = value.to_str().map(|text| check_path(arg, text)) {
@@ -294,7 +303,7 @@ fn variable_addition(arg: &Arg, long: &str, name: &str, value: &OsStr) -> Result
     let args = if !matches!(arg.get_action(), ArgAction::SetTrue) {
         match value.to_str().map(|text| file::normalize(arg, text)) {
             // The list is empty, for example from `${FIRST},${SECOND}` with both variables empty.
-            Some(text) if text.is_empty() => Vec::new(),
+            Some(text) if text.is_empty() && !is_strict_flag(long) => Vec::new(),
             Some(text) => vec![format!("--{long}={text}").into()],
             None => {
                 let mut flag = OsString::from(format!("--{long}="));

@@ -83,6 +83,19 @@ fn tilde_is_the_home_unless_the_path_exists_as_written() {
 }
 
 #[test]
+fn an_empty_trust_setting_is_rejected() {
+    let dir = Scratch::new();
+    let node = "node --name a --rendezvous http://127.0.0.1:1";
+
+    for flag in ["trust-issuer", "trust-peer"] {
+        let variable = format!("MEETPOINT_{}", flag.to_uppercase().replace('-', "_"));
+        assert_refused(run(&dir, &format!("{node} --{flag}="), &[]), flag);
+        assert_refused(run(&dir, &format!("{node} --{flag} "), &[]), flag);
+        assert_refused(run(&dir, node, &[(&variable, "")]), flag);
+    }
+}
+
+#[test]
 fn large_file_is_refused_by_name() {
     let dir = Scratch::new();
     File::create(dir.path().join("disk.img")).and_then(|file| file.set_len(3 << 20)).expect("a file");

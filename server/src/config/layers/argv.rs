@@ -58,7 +58,7 @@ fn without_empty(command: &Command, argv: Vec<OsString>) -> Vec<OsString> {
             Some(Err(name)) => (name, None),
             None => ("", None),
         };
-        let is_valued = valued.contains(name);
+        let is_valued = valued.contains(name) && !super::is_strict_flag(name);
         if is_valued && value == Some("") {
             continue;
         }
