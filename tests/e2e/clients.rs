@@ -14,6 +14,7 @@ mod dashboard;
 mod deployments;
 mod document;
 mod engine;
+mod import;
 mod kernel;
 mod monitoring;
 mod rig;

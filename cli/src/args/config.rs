@@ -27,12 +27,14 @@ pub(crate) enum ConfigCommand {
         #[command(subcommand)]
         command: ExplainedCommand,
     },
-    /// Convert a coturn configuration file.
+    /// Convert a coturn configuration file or command line.
     ///
     /// Prints a TOML file for `meetpoint serve --config`. Comments at the end list each line that
     /// was not translated, and why. The output includes your shared secrets, so keep it private.
     Import {
         /// coturn configuration file, usually /etc/turnserver.conf.
+        ///
+        /// The file can also contain a `turnserver` or `docker run` command, or just its flags.
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },

@@ -64,7 +64,10 @@ fn addresses_and_limits_are_translated() {
     );
     check("listening-ip=10.0.0.5 listening-ip=0.0.0.0", "stun=[0.0.0.0:3478] relay-ip=auto");
     check("listening-port=3479 no-tcp no-tls=yes", "stun-alt-port=3480 stun-tcp=off stun-tls=off");
-    check("listening-port=443 tls-listening-port=443 no-tls=0", "stun-tcp=[[::]:3478] stun-tls=[[::]:443]");
+    check(
+        "listening-port=443 tls-listening-port=443 no-tls=0 cert=/cert.pem pkey=/key.pem",
+        "stun-tcp=[[::]:3478] stun-tls=[[::]:443]",
+    );
     check("listening-port=8080 prometheus", "http=[::]:8081 metrics=[::]:9641");
     check("min-port=60000 max-bps=64000", "relay-ports=60000-65535 relay-rate=128000");
     check("multiplex-peer relay-threads=4", "relay-shared-ports=3480-3487 stun-threads=4");
@@ -77,6 +80,7 @@ fn listener_restrictions_are_kept() {
     check("no-tcp", "stun-tcp=off relay-no-http=true");
     check("no-tls", "stun-tls=off relay-no-http=true");
     check("no-udp", "relay-no-udp=true");
+    check("realm=without-certificate", "stun-tls=off");
 
     for unknown in [
         "listening-ip=${IP}",
@@ -222,14 +226,70 @@ async fn the_imported_server_only_serves_turn_where_coturn_did() {
 }
 
 #[test]
-fn a_restriction_in_a_command_line_stops_the_import() {
-    for (line, option) in [
-        ("-L 10.0.0.5", "listening-ip"),
-        ("-aL10.0.0.5", "listening-ip"),
-        ("-n --listening-ip=10.0.0.5", "listening-ip"),
-        ("- \"--no-udp\"", "no-udp"),
-        ("--no-cli --no-tcp", "no-tcp"),
-        ("--no-tcp \\", "no-tcp"),
+fn a_command_line_has_the_same_meaning_as_a_file() {
+    const SECRET: &str = "0123456789abcdef";
+    let expected = settings(format!(
+        "listening-ip=10.0.0.5\nno-udp\nuser-quota=12\ndenied-peer-ip=20.5.0.0-20.5.0.255\nstatic-auth-secret={SECRET}"
+    ));
+
+    for command in [
+        "-L 10.0.0.5 --no-udp -q12 --denied-peer-ip=RANGE --static-auth-secret SECRET",
+        "-naL10.0.0.5 \\\n--no-udp \\\r\n--user-quota 12\\\n--denied-peer-ip 'RANGE'\n--static-auth-secret=SECRET \\",
+        "sudo /usr/bin/turnserver -L 10.0.0.5 --no-cli --no-udp -q 12 --denied-peer-ip=RANGE --static-auth-secret=\"SECRET\" # prod",
+        "docker run -d --name turn -p 3478:3478 -e A=b --network=host \\\n coturn/coturn:4 -n -L 10.0.0.5 --no-udp \\\n -q 12 --denied-peer-ip=RANGE --static-auth-secret=SECRET",
+        "command:\n  - -L\n  - 10.0.0.5\n  - \"--no-udp\"\n  - --user-quota=12\n  - '--denied-peer-ip=RANGE'\n  - --static-auth-secret=SECRET",
+        "CMD [\"-L\", \"10.0.0.5\", \"--no-udp\",\"-q\", \"12\", \"--denied-peer-ip=RANGE\", \"--static-auth-secret=SECRET\"]",
+        "ExecStart=/usr/bin/turnserver -L 10.0.0.5 --no-udp\nuser-quota=12\ndenied-peer-ip=RANGE \\\nstatic-auth-secret=SECRET",
+    ] {
+        let text = command.replace("RANGE", "20.5.0.0-20.5.0.255").replace("SECRET", SECRET);
+        assert_eq!(settings(&text), expected, "{text}");
+    }
+}
+
+#[test]
+fn flags_override_the_file_wherever_they_are() {
+    let flags = "turnserver -q 2 --allow-loopback-peers=0";
+    let file = "user-quota=500\nallow-loopback-peers";
+
+    for text in [format!("{flags}\n{file}"), format!("{file}\n{flags}")] {
+        assert_eq!(settings(text), settings("user-quota=2"));
+    }
+}
+
+#[test]
+fn a_list_item_is_one_argument() {
+    let [toml, _] = import(&Scratch::new(), "command:\n  - --static-auth-secret=correct horse battery # x");
+    assert!(toml.contains(r#"["correct horse battery"]"#), "{toml}");
+}
+
+#[test]
+fn what_a_command_line_leaves_to_its_environment_is_reported() {
+    for (command, warning) in [
+        ("turnserver -c /etc/turnserver.conf", "its rules are missing"),
+        ("docker run -p 127.0.0.1:3478:3478 coturn/coturn -n", "only exposed the published"),
+        ("docker run -v ./t.conf:/etc/coturn/turnserver.conf coturn/coturn -n", "add its lines"),
+        ("--static-auth-secret=hunter$suffix", "shell variable"),
+        ("-n --external-ip=$(curl -4 example.org)", "shell variable"),
+        ("--no-cli hunter2hunter2hunter2", "unknown option"),
+        ("-n --static-auth-secrte hunter", "unknown option"),
+    ] {
+        let [toml, warnings] = import(&Scratch::new(), command);
+        assert!(warnings.contains(warning), "{command}: {warnings}");
+        assert!(!toml.contains("hunter"), "{toml}");
+    }
+}
+
+#[test]
+fn a_line_that_cannot_be_split_stops_the_import() {
+    for (line, reason) in [
+        ("no-tcp no-udp", "no-udp"),
+        ("no-cli --user-quota=12", "user-quota"),
+        ("fingerprint denied-peer-ip=20.5.0.1", "denied-peer-ip"),
+        ("listening-port=3478 -L 10.0.0.5", "listening-ip"),
+        ("static-auth-secret=0123456789abcdef --no-udp", "no-udp"),
+        ("--realm='a --no-udp", "quote"),
+        ("turnserver -n", "ignores configuration files"),
+        ("turnserver --no-cli; echo --allow-loopback-peers", "second command"),
     ] {
         let dir = Scratch::new();
         let output =
@@ -237,6 +297,6 @@ fn a_restriction_in_a_command_line_stops_the_import() {
 
         let error = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success() && output.stdout.is_empty(), "{line}");
-        assert!(error.contains("line 2") && error.contains(option), "{line}: {error}");
+        assert!(error.contains("line 2") && error.contains(reason), "{line}: {error}");
     }
 }

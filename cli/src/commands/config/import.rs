@@ -1,16 +1,20 @@
-//! Implements `meetpoint config import`, which converts a coturn configuration file.
+//! Implements `meetpoint config import`, which converts a coturn configuration file or
+//! command line.
 //!
 //! Each translation step takes the lines that it understands out of an [`Import`]. The remaining
 //! lines are reported with a reason, so that no line is dropped silently.
 
+mod command_line;
 mod credentials;
 mod limits;
 mod network;
+mod options;
 mod peers;
 mod ranges;
 mod state;
 mod syntax;
 mod unsupported;
+mod words;
 
 use std::io::IsTerminal;
 use std::path::Path;
@@ -39,14 +43,7 @@ pub(super) fn run(file: &Path) -> Result<(), Failure> {
 }
 
 fn translate(text: &str) -> Result<Import, String> {
-    let lines = syntax::parse(text);
-    if let Some((number, option)) = syntax::unreadable_restriction(&lines) {
-        return Err(format!(
-            "line {number} sets {option} using command-line syntax; put that option on a line of its own, \
-             with its long name and without a trailing backslash"
-        ));
-    }
-
+    let lines = syntax::parse(text)?;
     let total = lines.len();
     let mut import = Import::new(lines);
 

@@ -41,6 +41,7 @@ pub(super) fn translate(import: &mut Import) -> Option<NatMapping> {
     let disabled = ["stun-only", "no-udp-relay"].map(|key| import.take_switch(key));
     if disabled.iter().any(Option::is_some) {
         import.set("relay-ip", "off");
+        import.note("Without a relay, the HTTP port also responds to STUN over TCP and TLS.");
     } else if relay.is_empty() {
         import.set("relay-ip", "auto");
     } else {
@@ -155,7 +156,10 @@ fn listeners(import: &mut Import, ips: &[IpAddr]) {
     let port = import.take_port("listening-port").unwrap_or(STUN_PORT);
     let tls_port = import.take_port("tls-listening-port").unwrap_or(TLS_PORT);
     let has_tcp = import.take_switch("no-tcp").is_none();
-    let has_tls = import.take_switch("no-tls").is_none();
+    let allows_tls = import.take_switch("no-tls").is_none();
+    let has_certificate = certificate(import);
+    // coturn disables TLS if it has no certificate.
+    let has_tls = allows_tls && has_certificate;
     let addrs = |port| ips.iter().map(move |ip| SocketAddr::new(*ip, port));
 
     import.set_list("stun", addrs(port));
@@ -179,10 +183,13 @@ fn listeners(import: &mut Import, ips: &[IpAddr]) {
         import.set_list("stun-tls", addrs(tls_port));
     }
 
-    let has_certificate = certificate(import);
     let has_dtls = import.take_switch("no-dtls").is_none();
-    if has_tls && !has_certificate {
-        import.note("Browsers only accept turns: URLs if you set tls-cert and tls-key, or enable acme.");
+    if allows_tls && !has_certificate {
+        import.note(format!(
+            "TLS is disabled because there is no certificate. For turns: URLs, set tls-cert and tls-key \
+             or enable acme, and set `stun-tls = \"{}\"`.",
+            SocketAddr::new(ips[0], tls_port)
+        ));
     }
     if has_certificate {
         import.note("Set `public` to the DNS name in your certificate, so that the server's URLs match it.");
@@ -231,6 +238,7 @@ fn alternate_port(import: &mut Import, port: u16) {
     if alternate != STUN_PORT + 1 {
         import.set("stun-alt-port", alternate);
     }
+    import.note(format!("The server also listens on UDP port {alternate}, which is used for NAT discovery."));
 }
 
 /// Returns whether a certificate was imported.

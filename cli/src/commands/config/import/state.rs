@@ -62,7 +62,7 @@ impl Import {
     /// Takes all lines of a repeatable option, and reports those with an unusable value.
     pub(super) fn take_all(&mut self, key: &str) -> Vec<Line> {
         let mut lines: Vec<Line> = self.unread.extract_if(.., |line| line.key == key).collect();
-        lines.retain(|line| check_text(&line.value).inspect_err(|reason| self.reject(line, reason)).is_ok());
+        lines.retain(|line| check_text(line).inspect_err(|reason| self.reject(line, reason)).is_ok());
         lines
     }
 
@@ -140,7 +140,9 @@ impl Import {
 
     fn insert(&mut self, remark: (Section, usize, String)) {
         let index = self.remarks.partition_point(|other| *other < remark);
-        self.remarks.insert(index, remark);
+        if self.remarks.get(index) != Some(&remark) {
+            self.remarks.insert(index, remark);
+        }
     }
 
     /// Returns the remarks that need the operator's attention.
@@ -195,12 +197,15 @@ fn switch_value(line: &Line) -> Option<bool> {
     }
 }
 
-fn check_text(value: &str) -> Result<(), &'static str> {
+fn check_text(line: &Line) -> Result<(), &'static str> {
+    let value = line.value.as_str();
     let is_name = |name: &str| name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
     let is_enclosed = |&(start, end): &(&str, &str)| value.starts_with(start) && value.ends_with(end);
     let delimiters = [("${", "}"), ("$(", ")"), ("{{", "}}"), ("<", ">"), ("__", "__")];
 
-    if delimiters.iter().any(is_enclosed) || value.strip_prefix('$').is_some_and(is_name) {
+    if line.is_expanded {
+        Err("the value contains a shell variable or command; replace this placeholder with the actual value")
+    } else if delimiters.iter().any(is_enclosed) || value.strip_prefix('$').is_some_and(is_name) {
         Err("the value is a template placeholder; replace it with the actual value")
     } else if value.contains(|c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER) {
         Err("the value contains control characters or is not valid UTF-8")

@@ -1,22 +1,11 @@
 //! Splits a coturn configuration file into options.
 //!
 //! coturn accepts `key`, `key=value` and `key value`, with optional double quotes. Real files also
-//! contain single quotes, trailing comments and leading dashes copied from a command line.
+//! contain single quotes, trailing comments and lines that were copied from a command.
 
 use meetpoint_proto::text::trim;
 
-/// The options that limit who can use the relay, with their short flags.
-const RESTRICTIONS: [(&str, Option<char>); 7] = [
-    ("listening-ip", Some('L')),
-    ("listening-device", Some('d')),
-    ("stun-only", Some('S')),
-    ("no-udp", None),
-    ("no-tcp", None),
-    ("no-tls", None),
-    ("denied-peer-ip", None),
-];
-/// The short flags without a value, which other flags can be attached to.
-const SHORT_SWITCHES: [char; 8] = ['a', 'f', 'n', 'o', 'v', 'z', 'K', 'V'];
+use super::{command_line, options, words};
 
 /// An option in the file.
 pub(super) struct Line {
@@ -27,55 +16,85 @@ pub(super) struct Line {
     pub(super) value: String,
     /// Whether coturn would treat the removed quotes or comment as part of the value.
     pub(super) is_ambiguous: bool,
+    /// Whether the value contains a shell variable or command.
+    pub(super) is_expanded: bool,
 }
 
-pub(super) fn parse(text: &str) -> Vec<Line> {
-    let lines = text.lines().flat_map(|line| line.trim_end().split('\r'));
-    lines.zip(1..).filter_map(|(line, number)| parse_line(trim(line), number)).collect()
-}
+/// Returns the options of the file, followed by those of its command, which override them as they
+/// do in coturn. Fails if the text cannot be split into options with certainty.
+pub(super) fn parse(text: &str) -> Result<Vec<Line>, String> {
+    let mut lines = Vec::new();
+    let mut command = Vec::new();
+    let mut is_continued = false;
 
-/// Returns the first restriction that is written as a short flag or as part of a command line, as
-/// its line number and long name. Ignoring it would expose the relay.
-pub(super) fn unreadable_restriction(lines: &[Line]) -> Option<(usize, &'static str)> {
-    let restriction = |word: &str| {
-        let flag = word.trim_start_matches(['"', '\'', '[']).strip_prefix('-')?;
-        let long = flag.trim_start_matches('-').split(['=', '"', '\'']).next()?;
-        let short = flag.trim_start_matches(SHORT_SWITCHES).chars().next();
+    for (text, number) in text.lines().flat_map(|line| line.trim_end().split('\r')).zip(1..) {
+        let text = trim(text);
+        if text.is_empty() || text.starts_with(['#', ';']) {
+            continue;
+        }
 
-        RESTRICTIONS
-            .into_iter()
-            .find(|(name, letter)| *name == long || (letter.is_some() && *letter == short))
-    };
-
-    lines.iter().find_map(|line| {
-        // A secret may start with a dash.
-        let is_secret = ["static-auth-secret", "cli-password", "pkey-pwd"].contains(&line.key.as_str());
-        let values = line.value.split_whitespace().skip(usize::from(is_secret));
-        let is_continued = line.value.split_whitespace().any(|word| word.starts_with("--") || word == "\\");
-        let own = RESTRICTIONS.into_iter().find(|(name, _)| is_continued && *name == line.key);
-
-        let (name, _) =
-            own.or_else(|| [line.key.as_str()].into_iter().chain(values).find_map(restriction))?;
-        Some((line.number, name))
-    })
-}
-
-fn parse_line(line: &str, number: usize) -> Option<Line> {
-    if line.is_empty() || line.starts_with(['#', ';']) {
-        return None;
+        let first_word = text.split_whitespace().next().unwrap_or(text);
+        if is_continued || command_line::is_start(first_word) || text.ends_with(" \\") {
+            is_continued = text.ends_with('\\');
+            let words = words::split(text.strip_suffix('\\').unwrap_or(text), number);
+            command.extend(words.ok_or_else(|| format!("line {number} has a quote that is not closed"))?);
+        } else {
+            lines.push(single_option(parse_line(text, number))?);
+        }
     }
 
+    let flags = command_line::parse(command)?;
+    let no_file = flags.iter().find(|flag| flag.key == "no-config-file");
+    if let (Some(flag), Some(ignored)) = (no_file, lines.iter().find(|line| options::is_known(&line.key))) {
+        return Err(format!(
+            "line {} has the flag -n, so coturn ignores configuration files such as line {}; remove \
+             either the flag or the file's lines",
+            flag.number, ignored.number
+        ));
+    }
+
+    lines.extend(flags);
+    Ok(lines)
+}
+
+/// Rejects a line whose value contains another option. coturn ignores that option, but the
+/// operator expects it to apply, so neither dropping nor applying it is safe.
+fn single_option(line: Line) -> Result<Line, String> {
+    // The first word of a value can be anything, such as a secret that starts with a dash.
+    let skipped = usize::from(options::takes_value(&line.key));
+    let second = line.value.split_whitespace().skip(skipped).find_map(|word| {
+        let word = word.trim_start_matches(['"', '\'', '[']);
+        let name = word.trim_start_matches('-').split(['=', '"', '\'']).next()?;
+        if word.starts_with('-') && !word.starts_with("--") {
+            return name.chars().next().and_then(options::long_name);
+        }
+
+        let is_option = word.starts_with("--") || !options::is_free_text(&line.key);
+        (is_option && options::is_known(name)).then_some(name)
+    });
+
+    match second {
+        None => Ok(line),
+        Some(name) => Err(format!(
+            "line {} contains a second option ({name}); put each option on a line of its own",
+            line.number
+        )),
+    }
+}
+
+fn parse_line(line: &str, number: usize) -> Line {
     let is_separator = |c: char| c == '=' || c.is_whitespace();
     let (key, rest) = line.split_at(line.find(is_separator).unwrap_or(line.len()));
     let raw = rest.trim_start_matches(is_separator);
     let value = quoted(raw).unwrap_or_else(|| without_comment(rest).trim_start_matches(is_separator));
 
-    Some(Line {
+    Line {
         number,
-        key: key.trim_start_matches("--").to_owned(),
+        key: key.to_owned(),
         value: value.to_owned(),
         is_ambiguous: raw != value && raw != format!("\"{value}\""),
-    })
+        is_expanded: false,
+    }
 }
 
 /// Returns the text inside a pair of quotes, if nothing but a comment follows them.

@@ -2,6 +2,7 @@
 
 use meetpoint_proto::shown::{HIDDEN, may_be_secret};
 
+use super::command_line::{DOCKER_OPTION, DOCKER_PORT};
 use super::state::{Import, Section};
 
 /// Groups of space-separated options, each with its reason.
@@ -14,6 +15,11 @@ const UNSUPPORTED_SWITCHES: Reasons = &[
         "no-stun secure-stun",
         "STUN Binding requests are always accepted without credentials, subject to stun-budget",
     ),
+    (
+        "no-rfc5780 no-stun-backward-compatibility response-origin-only-with-rfc5780",
+        "NAT discovery (RFC 5780) and classic STUN (RFC 3489) cannot be disabled; their responses \
+         are limited by stun-budget",
+    ),
     ("dtls", "DTLS is not supported; clients must use UDP, TCP or TLS"),
     ("oauth", "OAuth is not supported; use relay-secret"),
     ("server-relay", "the relay always checks TURN permissions"),
@@ -21,6 +27,7 @@ const UNSUPPORTED_SWITCHES: Reasons = &[
 ];
 
 const UNSUPPORTED: Reasons = &[
+    ("config-file", "that file was not read, so its rules are missing; add its lines to this file"),
     (
         "userdb db psql-userdb sql-userdb mysql-userdb mongo-userdb redis-userdb \
          secret-key-file",
@@ -84,6 +91,7 @@ const UNSUPPORTED: Reasons = &[
 ];
 
 const NOT_NEEDED: Reasons = &[
+    ("no-config-file", "no other file is read"),
     ("lt-cred-mech", "the relay always uses long-term credentials"),
     ("no-tcp-relay", "the relay only uses UDP to reach peers"),
     ("no-multicast-peers no-loopback-peers", "these peers are blocked by default"),
@@ -91,8 +99,7 @@ const NOT_NEEDED: Reasons = &[
     ("mobility", "clients can always request mobility"),
     (
         "fingerprint prod software-attribute no-software-attribute include-reason-string \
-         rfc5780 no-rfc5780 response-origin-only-with-rfc5780 stun-backward-compatibility \
-         no-stun-backward-compatibility rfc3489-compatibility rfc5766-channel-numbers \
+         rfc5780 stun-backward-compatibility rfc3489-compatibility rfc5766-channel-numbers \
          respond-http-unsupported drop-invalid-packets",
         "this protocol detail is handled automatically and is not configurable",
     ),
@@ -126,6 +133,12 @@ pub(super) fn report(import: &mut Import) -> usize {
         }
     }
 
+    report_docker_options(import);
+    import.note(
+        "The server always supports NAT discovery (RFC 5780), classic STUN (RFC 3489) and mobility \
+         (RFC 8016), even if coturn did not.",
+    );
+
     let mut unknown = 0;
     for mut line in import.take_rest() {
         let find = |reasons| options(reasons).find(|(key, _)| *key == line.key);
@@ -135,7 +148,11 @@ pub(super) fn report(import: &mut Import) -> usize {
             import.remark(Section::NotNeeded, &line, reason);
         } else {
             // The line could be a secret that was wrapped, or that follows the wrong separator.
-            let is_name = line.key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
+            let is_name = line
+                .key
+                .trim_end_matches(':')
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
             if !is_name || may_be_secret(&line.key) {
                 line.key = HIDDEN.to_owned();
             }
@@ -144,6 +161,31 @@ pub(super) fn report(import: &mut Import) -> usize {
         }
     }
     unknown
+}
+
+/// Returns whether this module has a reason for the option.
+pub(super) fn is_listed(name: &str) -> bool {
+    [UNSUPPORTED_SWITCHES, UNSUPPORTED, NOT_NEEDED].into_iter().flat_map(options).any(|(key, _)| key == name)
+}
+
+fn report_docker_options(import: &mut Import) {
+    for line in [DOCKER_PORT, "ports:"].map(|key| import.take_all(key)).into_iter().flatten() {
+        let reason = "Docker only exposed the published addresses and ports, but these settings do not \
+                      restrict the listeners; publish the same ones for Meetpoint, or use a firewall";
+        import.reject(&line, reason);
+    }
+
+    for line in import.take_all(DOCKER_OPTION) {
+        let reason = match line.value.as_str() {
+            "v" | "volume" | "mount" => {
+                "if coturn reads a turnserver.conf from this volume, add its lines to this file"
+            }
+            "e" | "env" | "env-file" => "environment variables are not imported",
+            "net" | "network" => "use the same network for Meetpoint's container",
+            _ => "Docker's own options are not imported",
+        };
+        import.remark(Section::Check, &line, reason);
+    }
 }
 
 fn options(reasons: Reasons) -> impl Iterator<Item = (&'static str, &'static str)> {
