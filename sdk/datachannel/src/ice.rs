@@ -39,6 +39,8 @@ const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PENDING_CHECKS: usize = 8;
 /// The timing of consent checks (RFC 7675, section 5.1).
 const CONSENT_INTERVAL: Duration = Duration::from_secs(4);
+/// The random part of the interval keeps the checks of many channels from synchronizing.
+const CONSENT_JITTER: Duration = Duration::from_secs(2);
 const CONSENT_LIFETIME: Duration = Duration::from_secs(30);
 
 /// The state of one address of the page.
@@ -134,7 +136,8 @@ impl Agent {
         pair.is_source = true;
         pair.consent_until = Some(now + CONSENT_LIFETIME);
         pair.checks_left = 0;
-        pair.next_check = now + CONSENT_INTERVAL;
+        let random = u32::from(message.transaction_id().0[0]);
+        pair.next_check = now + CONSENT_INTERVAL + CONSENT_JITTER * random / 256;
         pair.interval = MAX_CHECK_INTERVAL;
 
         // A browser responds to checks before it knows our parameters, when it is not yet ready for
