@@ -1,6 +1,6 @@
-//! Custom layouts for `meetpoint --help` and `meetpoint serve -h`.
+//! Custom layouts for `meetpoint --help`, `meetpoint serve -h` and `meetpoint serve --help`.
 //!
-//! Both need custom templates: clap can't group subcommands under headings, and its default `-h`
+//! The first two need custom templates: clap can't group subcommands under headings, and its default `-h`
 //! output lists every flag.
 
 use std::ffi::OsString;
@@ -66,8 +66,9 @@ const EXAMPLES: [(&str, &str); 4] = [
 ];
 
 /// The flags of `serve -h`, each with a text that fits a line of 80 columns.
-const SERVE_FLAGS: [(&str, &str); 11] = [
+const SERVE_FLAGS: [(&str, &str); 14] = [
     ("public", "Public hostname or IP address, or `auto`"),
+    ("acme", "Obtain a trusted TLS certificate automatically"),
     ("dev", "Temporary local server without credentials"),
     ("data", "Data directory (registry, keys and tokens)"),
     ("http", "Address for nodes, the API, docs and dashboard"),
@@ -75,9 +76,30 @@ const SERVE_FLAGS: [(&str, &str); 11] = [
     ("seed", "Seed address that nodes can connect to"),
     ("tls-cert", "TLS certificate chain (PEM)"),
     ("tls-key", "Private key for --tls-cert"),
+    ("relay-secret-file", "Shared secrets of TURN applications"),
+    ("relay-allow-peer", "Private or local peers that may be reached"),
     ("trusted-proxy", "IP range of trusted reverse proxies"),
     ("metrics", "Address for unauthenticated Prometheus metrics"),
     ("config", "Configuration file (TOML)"),
+];
+
+/// The sections that follow the common flags in `serve --help`: the heading that a flag declares,
+/// and the one that is shown.
+const SERVE_SECTIONS: [(&str, &str); 14] = [
+    ("Automatic certificates", "Automatic certificates"),
+    ("TLS", "TLS"),
+    ("Listening", "Listening"),
+    ("Relay", "Relay"),
+    ("Quotas", "Relay quotas"),
+    ("Cluster", "Cluster"),
+    ("Access", "Access"),
+    ("Limits", "Limits"),
+    ("LAN announcements", "LAN announcements"),
+    ("", "Other settings"),
+    ("Replication", "Add-on: replicated servers"),
+    ("Logs", "Add-on: logs"),
+    ("Public addresses", "Add-on: publishing"),
+    ("Notifications", "Add-on: notifications"),
 ];
 
 /// The command line, with the help pages for these arguments.
@@ -85,6 +107,10 @@ pub(crate) fn command(args: &[OsString]) -> Command {
     let command = Cli::command();
     let template = overview(&command);
     let command = command.help_template(template);
+    if args.iter().any(|arg| arg == "--help" || arg == "help") {
+        return command.mut_subcommand("serve", arrange_serve_flags);
+    }
+
     // A template applies to both -h and --help.
     if !args.iter().any(|arg| arg == "-h") {
         return command;
@@ -93,6 +119,24 @@ pub(crate) fn command(args: &[OsString]) -> Command {
         let template = serve_summary(&serve);
         serve.help_template(template)
     })
+}
+
+/// Lists the common flags first and the add-ons last. clap orders the sections by their first flag.
+fn arrange_serve_flags(mut serve: Command) -> Command {
+    let mut flags = Vec::new();
+    for arg in serve.get_arguments() {
+        let common = SERVE_FLAGS.iter().position(|(long, _)| arg.get_long() == Some(long));
+        let heading = arg.get_help_heading().unwrap_or_default();
+        let section = SERVE_SECTIONS.iter().position(|(declared, _)| *declared == heading);
+        flags.push((section.filter(|_| common.is_none()), common, arg.get_id().clone()));
+    }
+    flags.sort_by_key(|(section, common, _)| (*section, *common));
+
+    for (order, (section, _, id)) in flags.into_iter().enumerate() {
+        let heading = section.map(|index| SERVE_SECTIONS[index].1);
+        serve = serve.mut_arg(id, |arg| arg.help_heading(heading).display_order(order));
+    }
+    serve
 }
 
 /// The template of `meetpoint --help`.
@@ -118,7 +162,7 @@ fn serve_summary(serve: &Command) -> String {
     let mut page = head(serve, "Common options");
     for (long, purpose) in SERVE_FLAGS {
         let Some(arg) = serve.get_arguments().find(|arg| arg.get_long() == Some(long)) else { continue };
-        let flag = if arg.get_action().takes_values() {
+        let flag = if arg.get_action().takes_values() && !arg.is_require_equals_set() {
             format!("--{long} <{}>", arg.get_value_names().unwrap_or_default().join(" "))
         } else {
             format!("--{long}")

@@ -63,7 +63,7 @@ pub struct ServeArgs {
     /// The value accepts the suffixes k, M and G. New entries are rejected once a cluster reaches
     /// this size.
     #[cfg(feature = "logs")]
-    #[arg(long, env = "MEETPOINT_LOGS_QUOTA", value_name = "BYTES", default_value = "10G", value_parser = meetpoint_io::size::parse_size)]
+    #[arg(long, env = "MEETPOINT_LOGS_QUOTA", value_name = "BYTES", default_value = "10G", value_parser = meetpoint_io::size::parse_size, help_heading = "Logs")]
     pub logs_quota: u64,
     /// Directory of Meetpoint binaries to serve for download, or `off`.
     ///

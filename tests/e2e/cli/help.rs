@@ -104,6 +104,20 @@ fn shared_headings_do_not_leak_to_own_options() {
 }
 
 #[test]
+fn serve_lists_the_common_flags_first_and_the_add_ons_last() {
+    let page = help(&["serve"]);
+    assert_eq!(heading_of(&page, "acme"), Some("Options"));
+
+    // A section that is missing from the layout would be merged into the common flags.
+    let common = page.lines().filter_map(|line| line.strip_prefix("      --")?.split([' ', '[']).next());
+    assert!(common.filter(|long| heading_of(&page, long) == Some("Options")).count() <= 14, "{page}");
+
+    let headings = page.lines().filter(|line| !line.starts_with(' ') && line.ends_with(':'));
+    let mut last = headings.skip_while(|heading| !heading.starts_with("Add-on"));
+    assert!(last.all(|heading| heading.starts_with("Add-on") || heading == "Logging options:"), "{page}");
+}
+
+#[test]
 fn secrets_in_the_environment_do_not_show() {
     let output = Command::new(env!("CARGO_BIN_EXE_meetpoint"))
         .args(["serve", "--help"])
