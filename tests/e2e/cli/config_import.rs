@@ -233,9 +233,9 @@ fn a_command_line_has_the_same_meaning_as_a_file() {
     ));
 
     for command in [
-        "-L 10.0.0.5 --no-udp -q12 --denied-peer-ip=RANGE --static-auth-secret SECRET",
+        "--listening-i 10.0.0.5 --no-udp -q12 --denied-peer=RANGE --static-auth-secret SECRET",
         "-naL10.0.0.5 \\\n--no-udp \\\r\n--user-quota 12\\\n--denied-peer-ip 'RANGE'\n--static-auth-secret=SECRET \\",
-        "sudo /usr/bin/turnserver -L 10.0.0.5 --no-cli --no-udp -q 12 --denied-peer-ip=RANGE --static-auth-secret=\"SECRET\" # prod",
+        "anna@host:~$ sudo /usr/bin/turnserver -L 10.0.0.5 --no-cli --no-udp -q 12 --denied-peer-ip=RANGE --static-auth-secret=\"SECRET\" # prod",
         "docker run -d --name turn -p 3478:3478 -e A=b --network=host \\\n coturn/coturn:4 -n -L 10.0.0.5 --no-udp \\\n -q 12 --denied-peer-ip=RANGE --static-auth-secret=SECRET",
         "command:\n  - -L\n  - 10.0.0.5\n  - \"--no-udp\"\n  - --user-quota=12\n  - '--denied-peer-ip=RANGE'\n  - --static-auth-secret=SECRET",
         "CMD [\"-L\", \"10.0.0.5\", \"--no-udp\",\"-q\", \"12\", \"--denied-peer-ip=RANGE\", \"--static-auth-secret=SECRET\"]",
@@ -263,13 +263,19 @@ fn a_list_item_is_one_argument() {
 }
 
 #[test]
-fn what_a_command_line_leaves_to_its_environment_is_reported() {
+fn text_that_coturn_may_have_read_differently_is_reported() {
     for (command, warning) in [
         ("turnserver -c /etc/turnserver.conf", "its rules are missing"),
         ("docker run -p 127.0.0.1:3478:3478 coturn/coturn -n", "only exposed the published"),
         ("docker run -v ./t.conf:/etc/coturn/turnserver.conf coturn/coturn -n", "add its lines"),
         ("--static-auth-secret=hunter$suffix", "shell variable"),
         ("-n --external-ip=$(curl -4 example.org)", "shell variable"),
+        ("- '--static-auth-secret=hunter$$1'", "YAML escape"),
+        ("- '--static-auth-secret=hunter''s'", "YAML escape"),
+        ("allowed-peer-ip=10.0.0.5 # janus", "or ignored the line"),
+        ("allowed-peer-ip='10.0.0.5'", "or ignored the line"),
+        ("allowed-peer-ip=10.0.0.5 \\", "or ignored the line"),
+        ("allowed-peer-ip=10.0.0.5 - 10.0.0.9", "now takes effect"),
         ("--no-cli hunter2hunter2hunter2", "unknown option"),
         ("-n --static-auth-secrte hunter", "unknown option"),
     ] {
@@ -288,6 +294,8 @@ fn a_line_that_cannot_be_split_stops_the_import() {
         ("listening-port=3478 -L 10.0.0.5", "listening-ip"),
         ("static-auth-secret=0123456789abcdef --no-udp", "no-udp"),
         ("--realm='a --no-udp", "quote"),
+        ("- --realm=x --allow-loopback-peers", "allow-loopback-peers"),
+        ("docker run --entrypoint sh coturn -c \"turnserver --no-udp\"", "no-udp"),
         ("turnserver -n", "ignores configuration files"),
         ("turnserver --no-cli; echo --allow-loopback-peers", "second command"),
     ] {

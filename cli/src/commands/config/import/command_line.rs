@@ -29,7 +29,12 @@ const DOCKER_SWITCHES: [&str; 9] = [
 
 /// Returns `true` if a command line can start with this word.
 pub(super) fn is_start(word: &str) -> bool {
-    word.starts_with(['-', '[', '"', '\'']) || PREFIXES.contains(&word) || program(word).is_some()
+    word.starts_with(['-', '[', '"', '\'']) || PREFIXES.contains(&word) || is_program(word)
+}
+
+/// Returns `true` if the word starts coturn or a container.
+pub(super) fn is_program(word: &str) -> bool {
+    word == "sudo" || program(word).is_some()
 }
 
 /// Returns the program's name if the word is the path of coturn or of a container engine.
@@ -58,7 +63,8 @@ pub(super) fn parse(words: Vec<Word>) -> Result<Vec<Line>, String> {
         if let Some(option) = text.strip_prefix("--") {
             lines.push(long_option(&word, option, &mut words));
         } else if options::is_known(name) {
-            lines.push(long_option(&word, text, &mut words));
+            // This is a line of a file, in which coturn does not remove quotes or backslashes.
+            lines.push(Line { is_ambiguous: true, ..long_option(&word, text, &mut words) });
         } else if let Some(letters) = text.strip_prefix('-').filter(|letters| !letters.is_empty()) {
             short_options(&word, letters, &mut words, &mut lines);
         } else if program(text).is_some_and(|name| name != "turnserver") {
@@ -85,8 +91,9 @@ fn second_command(words: &[Word]) -> Option<&Word> {
 
 fn long_option(word: &Word, option: &str, rest: &mut VecDeque<Word>) -> Line {
     if let Some((key, value)) = option.split_once('=') {
-        return line(word, key, value);
+        return line(word, options::complete(key), value);
     }
+    let option = options::complete(option);
 
     // The value of a misspelled option may be a password, so it must not be reported on its own.
     let is_value_next = rest.front().is_some_and(|next| !next.text.starts_with('-'));

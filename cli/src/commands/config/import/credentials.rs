@@ -57,10 +57,6 @@ fn shared_secrets(import: &mut Import, lines: &[Line]) {
         if let Err(reason) = validate("relay-secret", &secrets) {
             secrets.pop();
             import.reject(line, reason);
-        } else if line.is_ambiguous {
-            let advice = "single quotes or a trailing comment were removed, although coturn treats them \
-                          as part of the secret; compare relay-secret with your application's secret";
-            import.remark(Section::Check, line, advice);
         }
     }
     import.set_list("relay-secret", secrets);

@@ -1,5 +1,7 @@
 //! The names of coturn's options, and which of them take a value.
 
+use std::collections::BTreeSet;
+
 use super::unsupported;
 
 /// The short flags and their long names.
@@ -62,7 +64,16 @@ pub(super) fn long_name(flag: char) -> Option<&'static str> {
 }
 
 pub(super) fn is_known(name: &str) -> bool {
-    lists(SWITCHES, name) || takes_value(name) || unsupported::is_listed(name)
+    lists(SWITCHES, name) || takes_value(name) || unsupported::names().any(|listed| listed == name)
+}
+
+/// Completes an abbreviated long flag if only one option starts with it, as coturn does.
+pub(super) fn complete(name: &str) -> &str {
+    let translated = [SWITCHES, WITH_VALUE, FREE_TEXT].into_iter().flat_map(|list| list.split(' '));
+    let names: BTreeSet<_> =
+        translated.chain(unsupported::names()).filter(|full| full.starts_with(name)).collect();
+
+    names.first().filter(|_| names.len() == 1).copied().unwrap_or(name)
 }
 
 pub(super) fn takes_value(name: &str) -> bool {

@@ -97,8 +97,9 @@ fn parse_range(import: &mut Import, line: &Line) -> Option<IpRange> {
         return None;
     }
 
-    if line.value.contains('/') {
-        import.remark(Section::Check, line, "coturn ignores CIDR notation, but this rule now takes effect");
+    if line.value.contains(['/', ' ', '\t']) {
+        let reason = "coturn ignores ranges with spaces or in CIDR notation, but this rule now takes effect";
+        import.remark(Section::Check, line, reason);
     }
     Some(range)
 }

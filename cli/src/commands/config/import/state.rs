@@ -63,6 +63,12 @@ impl Import {
     pub(super) fn take_all(&mut self, key: &str) -> Vec<Line> {
         let mut lines: Vec<Line> = self.unread.extract_if(.., |line| line.key == key).collect();
         lines.retain(|line| check_text(line).inspect_err(|reason| self.reject(line, reason)).is_ok());
+
+        for line in lines.iter().filter(|line| line.is_ambiguous) {
+            let reason = "a comment, single quotes or a backslash were removed from the value, although \
+                          coturn does not remove them; it may have used a different value, or ignored the line";
+            self.remark(Section::Check, line, reason);
+        }
         lines
     }
 
@@ -204,7 +210,9 @@ fn check_text(line: &Line) -> Result<(), &'static str> {
     let delimiters = [("${", "}"), ("$(", ")"), ("{{", "}}"), ("<", ">"), ("__", "__")];
 
     if line.is_expanded {
-        Err("the value contains a shell variable or command; replace this placeholder with the actual value")
+        Err(
+            "the value contains a shell variable, a command or a YAML escape; put the actual value on a line of the form KEY=VALUE",
+        )
     } else if delimiters.iter().any(is_enclosed) || value.strip_prefix('$').is_some_and(is_name) {
         Err("the value is a template placeholder; replace it with the actual value")
     } else if value.contains(|c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER) {

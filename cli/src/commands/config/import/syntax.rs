@@ -14,7 +14,7 @@ pub(super) struct Line {
     pub(super) key: String,
     /// The value without quotes and comments.
     pub(super) value: String,
-    /// Whether coturn would treat the removed quotes or comment as part of the value.
+    /// Whether coturn would treat the removed quotes, comment or backslash as part of the value.
     pub(super) is_ambiguous: bool,
     /// Whether the value contains a shell variable or command.
     pub(super) is_expanded: bool,
@@ -29,6 +29,13 @@ pub(super) fn parse(text: &str) -> Result<Vec<Line>, String> {
 
     for (text, number) in text.lines().flat_map(|line| line.trim_end().split('\r')).zip(1..) {
         let text = trim(text);
+        if is_continued && text.starts_with('#') {
+            return Err(format!(
+                "line {number} is a comment that ends the command in a shell; remove the comment"
+            ));
+        }
+
+        let text = without_prompt(text);
         if text.is_empty() || text.starts_with(['#', ';']) {
             continue;
         }
@@ -53,8 +60,21 @@ pub(super) fn parse(text: &str) -> Result<Vec<Line>, String> {
         ));
     }
 
-    lines.extend(flags);
+    for flag in flags {
+        lines.push(single_option(flag)?);
+    }
     Ok(lines)
+}
+
+/// Removes a shell prompt, such as `user@host:~$`, from the start of a command.
+fn without_prompt(text: &str) -> &str {
+    let mut commands =
+        text.match_indices(['$', '#', '%']).filter_map(|(index, _)| text[index + 1..].strip_prefix(' '));
+    let is_command = |command: &&str| command.split(' ').next().is_some_and(command_line::is_program);
+
+    let first_word = text.split(['=', ' ']).next().unwrap_or(text);
+    let is_option = text.starts_with(['#', ';', '-']) || options::is_known(first_word);
+    if is_option { text } else { commands.find(is_command).unwrap_or(text) }
 }
 
 /// Rejects a line whose value contains another option. coturn ignores that option, but the
@@ -76,7 +96,8 @@ fn single_option(line: Line) -> Result<Line, String> {
     match second {
         None => Ok(line),
         Some(name) => Err(format!(
-            "line {} contains a second option ({name}); put each option on a line of its own",
+            "line {} contains a second option ({name}); put each option on a line of its own, \
+             and outside of any quotes",
             line.number
         )),
     }

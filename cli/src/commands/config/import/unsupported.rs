@@ -163,9 +163,9 @@ pub(super) fn report(import: &mut Import) -> usize {
     unknown
 }
 
-/// Returns whether this module has a reason for the option.
-pub(super) fn is_listed(name: &str) -> bool {
-    [UNSUPPORTED_SWITCHES, UNSUPPORTED, NOT_NEEDED].into_iter().flat_map(options).any(|(key, _)| key == name)
+/// Returns the options that this module has a reason for.
+pub(super) fn names() -> impl Iterator<Item = &'static str> {
+    [UNSUPPORTED_SWITCHES, UNSUPPORTED, NOT_NEEDED].into_iter().flat_map(options).map(|(key, _)| key)
 }
 
 fn report_docker_options(import: &mut Import) {

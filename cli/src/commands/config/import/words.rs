@@ -21,6 +21,9 @@ pub(super) fn split(text: &str, line: usize) -> Option<Vec<Word>> {
         return Some(vec![word]);
     }
 
+    // YAML and Compose give these a meaning even inside single quotes, unlike a shell.
+    let has_escapes = item.is_some_and(|item| item.contains('$') || item.contains("''"));
+
     let mut chars = item.unwrap_or(text).chars().peekable();
     let mut words = Vec::new();
 
@@ -30,7 +33,7 @@ pub(super) fn split(text: &str, line: usize) -> Option<Vec<Word>> {
             return Some(words);
         }
 
-        let mut word = Word { line, ..Word::default() };
+        let mut word = Word { line, text: String::new(), is_expanded: has_escapes };
         word.read(&mut chars, text.trim_end().ends_with([',', ']']))?;
         words.push(word);
     }
@@ -40,7 +43,7 @@ pub(super) fn split(text: &str, line: usize) -> Option<Vec<Word>> {
 fn plain_item(item: &str, line: usize) -> Option<Word> {
     let text = item.split(" #").next()?.trim_end();
     let (key, value) = text.strip_prefix("--")?.split_once('=')?;
-    if key.contains(' ') || value.contains(" -") {
+    if key.contains(' ') {
         return None;
     }
 
