@@ -178,6 +178,9 @@ const NODE: &[Row] = &[
     ("--seed", "192.168.1.10:4369", "NAME@HOST:PORT"),
     ("--seeds-of", "-", "DNS name"),
     ("--settle", "x", SWITCH),
+    ("--post-quantum", "x", "`prefer`, `require` or `off`"),
+    ("--trust-issuer", "/nonexistent/file", "No such file"),
+    ("--trust-peer", "x", "expected NAME=ID"),
 ];
 
 /// Flags that require another one.
