@@ -10,9 +10,11 @@ info:
 
     2. **Register a seed.** Under **seeds**, open `PUT /v1/clusters/{cluster}/seeds/{name}`, click **Try it out**, set `host` to this server's public address, and click **Execute**.
 
-    3. **List the nodes.** Under **nodes**, `GET /v1/clusters/{cluster}/nodes` shows how each node can be reached.
+    3. **Create relay credentials.** Under **relay**, `POST /v1/relay/credentials` returns the `iceServers` for a WebRTC client. If a call fails, `GET /v1/relay/refusals` shows what the relay has rejected.
 
-    4. **Diagnose a connection.** Under **nodes**, `GET /v1/clusters/{cluster}/paths/{a}/{b}` explains why two nodes can or cannot connect directly.
+    4. **List the nodes.** Under **nodes**, `GET /v1/clusters/{cluster}/nodes` shows how each node can be reached.
+
+    5. **Diagnose a connection.** Under **nodes**, `GET /v1/clusters/{cluster}/paths/{a}/{b}` explains why two nodes can or cannot connect directly.
 
     The initial cluster is named `default`. The [dashboard](../) shows the same information in real time.
 
@@ -9346,6 +9348,57 @@ paths:
         - relay-issue
       - scoped:
         - relay-credentials
+  /v1/relay/endpoints:
+    get:
+      tags:
+      - relay
+      summary: List relay URLs
+      description: |-
+        Returns the URLs, ports and certificate of each relay. Use these URLs in applications that
+        generate their own credentials.
+      operationId: list_relay_endpoints
+      responses:
+        '200':
+          description: The relays
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RelayEndpointList'
+              example:
+                items:
+                - certificate:
+                    expires_unix_ms: 1803097568000
+                    issuer: Let's Encrypt E7
+                    matches_urls: true
+                    self_signed: false
+                  cluster: null
+                  ports: 49152-65535
+                  ports_setting: --relay-ports
+                  relay: server:0
+                  urls:
+                  - stun:203.0.113.10:3478
+                  - turn:203.0.113.10:3478?transport=udp
+                  - turns:turn.example.org:443?transport=tcp
+                  withheld: []
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
   /v1/relay/quotas:
     get:
       tags:
@@ -9389,8 +9442,6 @@ paths:
           $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
-        '409':
-          $ref: '#/components/responses/relay_off'
         '429':
           $ref: '#/components/responses/rate_limited'
         '500':
@@ -9446,7 +9497,7 @@ paths:
         '408':
           $ref: '#/components/responses/timeout'
         '409':
-          $ref: '#/components/responses/older_servers-or-relay_full-or-relay_off'
+          $ref: '#/components/responses/older_servers-or-relay_full'
         '413':
           $ref: '#/components/responses/body_too_large'
         '415':
@@ -9495,8 +9546,6 @@ paths:
           $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
-        '409':
-          $ref: '#/components/responses/relay_off'
         '422':
           $ref: '#/components/responses/invalid'
         '429':
@@ -9515,6 +9564,57 @@ paths:
         - relay-quotas
       - scoped:
         - relay-credentials
+  /v1/relay/refusals:
+    get:
+      tags:
+      - relay
+      summary: List relay refusals
+      description: |-
+        Returns the requests and packets that the relays of all servers and seeds have rejected, and
+        the setting that caused each refusal. A relay forgets its refusals when it restarts.
+      operationId: list_relay_refusals
+      responses:
+        '200':
+          description: The refusals
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RelayRefusalList'
+              example:
+                items:
+                - account: null
+                  client: 20.0.0.7:40001
+                  cluster: null
+                  count: 3
+                  last_unix_ms: 1795321568536
+                  message: 'peer rejected (403): its address is on the deny list'
+                  peer: 10.0.0.5:10000
+                  reason: denied_peer
+                  relay: server:0
+                  setting: --relay-deny-peer
+                  user: alice
+                missing: []
+                totals:
+                  denied_peer: 3
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
   /v1/relay/revocations/{user}:
     put:
       tags:
@@ -9546,7 +9646,7 @@ paths:
         '408':
           $ref: '#/components/responses/timeout'
         '409':
-          $ref: '#/components/responses/older_servers-or-relay_full-or-relay_off'
+          $ref: '#/components/responses/older_servers-or-relay_full'
         '422':
           $ref: '#/components/responses/invalid'
         '429':
@@ -9590,8 +9690,6 @@ paths:
           $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
-        '409':
-          $ref: '#/components/responses/relay_off'
         '422':
           $ref: '#/components/responses/invalid'
         '429':
@@ -9984,8 +10082,6 @@ paths:
           $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
-        '409':
-          $ref: '#/components/responses/relay_off'
         '429':
           $ref: '#/components/responses/rate_limited'
         '500':
@@ -10036,8 +10132,6 @@ paths:
           $ref: '#/components/responses/forbidden'
         '408':
           $ref: '#/components/responses/timeout'
-        '409':
-          $ref: '#/components/responses/relay_off'
         '429':
           $ref: '#/components/responses/rate_limited'
         '500':
@@ -12886,6 +12980,13 @@ components:
             The preferred region. Relays in this region are listed first in `iceServers`. Ignored if the
             region has no relay in the `open` state.
           example: eu
+        relay:
+          type:
+          - string
+          - 'null'
+          description: |-
+            The ID of the only relay to list in `iceServers`, as returned by `GET /v1/relay/endpoints`.
+            The list is empty if the user cannot use that relay.
         user:
           type: string
           description: |-
@@ -14750,6 +14851,83 @@ components:
         reason:
           type: string
           description: Why the update was rejected.
+    RelayCertificateView:
+      type: object
+      description: A relay's TLS certificate.
+      required:
+      - issuer
+      - self_signed
+      - matches_urls
+      - expires_unix_ms
+      properties:
+        expires_unix_ms:
+          type: integer
+          format: int64
+          description: When the certificate expires, in milliseconds since the Unix epoch.
+        issuer:
+          type: string
+          description: The organization and common name of the issuer.
+          example: Let's Encrypt E7
+        matches_urls:
+          type: boolean
+          description: Whether the certificate is valid for the host in the `turns:` URLs.
+        self_signed:
+          type: boolean
+          description: Whether the certificate is self-signed. Browsers reject such a certificate.
+    RelayEndpointList:
+      type: object
+      description: The TURN relays of all servers and linked seeds.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/RelayEndpointView'
+          description: The relays. The list is empty if no relay is enabled.
+    RelayEndpointView:
+      type: object
+      description: How clients reach a relay.
+      required:
+      - relay
+      - urls
+      - withheld
+      - ports_setting
+      properties:
+        certificate:
+          oneOf:
+          - $ref: '#/components/schemas/RelayCertificateView'
+            description: The certificate for `turns:` URLs. `null` if the relay runs an older build.
+          - type: 'null'
+        cluster:
+          type:
+          - string
+          - 'null'
+          description: The cluster that the seed belongs to. `null` if the relay is a server.
+        ports:
+          type:
+          - string
+          - 'null'
+          description: The UDP ports that peers must be able to reach. `null` if the relay runs an older build.
+          example: 49152-65535
+        ports_setting:
+          type: string
+          description: The flag that sets `ports`.
+          example: --relay-ports
+        relay:
+          type: string
+          description: The ID of the server or seed, as listed by `GET /v1/sites`.
+          example: seed:paris
+        urls:
+          type: array
+          items:
+            type: string
+          description: The STUN and TURN URLs to give to clients.
+        withheld:
+          type: array
+          items:
+            $ref: '#/components/schemas/WithheldUrlView'
+          description: The URLs that are left out of `urls` and `iceServers` because they cannot work at present.
     RelayQuotaPage:
       type: object
       description: A page of daily relay quotas.
@@ -14780,6 +14958,95 @@ components:
         user:
           type: string
           description: The user that the quota applies to, or `*` for the default quota.
+    RelayRefusalList:
+      type: object
+      description: The refusals of all relays.
+      required:
+      - items
+      - totals
+      - missing
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/RelayRefusalView'
+          description: The most recent refusals, newest first. Each relay keeps up to 16 entries for each reason.
+        missing:
+          type: array
+          items:
+            $ref: '#/components/schemas/MissingRelayView'
+          description: The relays that could not be queried.
+        totals:
+          type: object
+          description: The number of refusals for each reason that has occurred since the relays started.
+          additionalProperties:
+            type: integer
+            format: int64
+            minimum: 0
+          propertyNames:
+            type: string
+    RelayRefusalView:
+      type: object
+      description: The refusals for one reason that have the same user, client IP address and peer IP address.
+      required:
+      - reason
+      - message
+      - relay
+      - user
+      - client
+      - count
+      - last_unix_ms
+      properties:
+        account:
+          type:
+          - string
+          - 'null'
+          description: 'For a node with an owner, the name that usage and quotas use: `CLUSTER/OWNER`.'
+        client:
+          type: string
+          description: The client's address.
+          example: 20.0.0.7:40001
+        cluster:
+          type:
+          - string
+          - 'null'
+          description: The cluster that the seed belongs to. `null` if the relay is not a seed.
+        count:
+          type: integer
+          format: int64
+          description: The number of rejected requests or dropped packets.
+          minimum: 0
+        last_unix_ms:
+          type: integer
+          format: int64
+          description: The time of the most recent refusal, in milliseconds since the Unix epoch.
+        message:
+          type: string
+          description: A human-readable description.
+        peer:
+          type:
+          - string
+          - 'null'
+          description: The peer's address, if the request or packet had one.
+          example: 10.0.0.5:10000
+        reason:
+          type: string
+          description: A stable, machine-readable code.
+          example: private_peer
+        relay:
+          type: string
+          description: The ID of the server or seed, as listed by `GET /v1/sites`, or `members`.
+        setting:
+          type:
+          - string
+          - 'null'
+          description: The flag or command that controls this refusal, if there is one.
+          example: --relay-allow-peer
+        user:
+          type: string
+          description: |-
+            The user. It is not verified if the credentials were rejected, and it is empty if the
+            request had no credentials.
     RelayUsagePage:
       type: object
       description: A page of relay usage records.
@@ -15583,7 +15850,9 @@ components:
           minimum: 0
         relay:
           type: string
-          description: The ID of the server or seed that hosts the allocation, as listed by `GET /v1/sites`.
+          description: |-
+            The ID of the server or seed that hosts the allocation, as listed by `GET /v1/sites`.
+            It is `members` for the relay that connects web pages to the members of a private cluster.
           example: seed:paris
         relayed:
           type: array
@@ -16166,6 +16435,19 @@ components:
         version:
           type: string
           description: A version identifier that changes whenever the metadata changes.
+    WithheldUrlView:
+      type: object
+      description: A URL that is not advertised.
+      required:
+      - url
+      - reason
+      properties:
+        reason:
+          type: string
+          description: Why clients cannot use it.
+        url:
+          type: string
+          description: The URL.
   responses:
     access_denied-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed:
       description: Forbidden
@@ -16518,7 +16800,7 @@ components:
               $ref: '#/components/examples/overloaded'
             rooms_recovering:
               $ref: '#/components/examples/rooms_recovering'
-    older_servers-or-relay_full-or-relay_off:
+    older_servers-or-relay_full:
       description: Conflict
       content:
         application/problem+json:
@@ -16529,8 +16811,6 @@ components:
               $ref: '#/components/examples/older_servers'
             relay_full:
               $ref: '#/components/examples/relay_full'
-            relay_off:
-              $ref: '#/components/examples/relay_off'
     overloaded:
       description: Service Unavailable
       content:

@@ -6,6 +6,7 @@ pub(crate) mod audit_chain;
 pub mod invitation;
 pub(crate) mod limits;
 pub(crate) mod problem_code;
+pub(crate) mod refusal_causes;
 pub(crate) mod room_syntax;
 pub(crate) mod seed_host;
 pub(crate) mod token_fault;

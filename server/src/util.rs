@@ -2,6 +2,7 @@
 
 pub(crate) mod clock;
 pub(crate) mod header_list;
+pub(crate) mod last_seen;
 pub(crate) mod nearest;
 pub(crate) mod page;
 pub(crate) mod random;

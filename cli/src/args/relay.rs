@@ -33,6 +33,19 @@ pub(crate) enum RelayCommand {
         #[command(subcommand)]
         command: Option<SessionsCommand>,
     },
+    /// Show the URLs to give to TURN clients, and each relay's certificate.
+    Urls {
+        #[command(flatten)]
+        server: ServerArgs,
+    },
+    /// Show what the relay has rejected, and why.
+    ///
+    /// Lists the most recent refusals with their user, peer and the setting that caused them,
+    /// followed by the total for each reason.
+    Refusals {
+        #[command(flatten)]
+        server: ServerArgs,
+    },
     /// Show relay traffic per day and user.
     ///
     /// Nodes are listed as the user `CLUSTER/OWNER`. Nodes without an owner are not included.

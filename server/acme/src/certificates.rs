@@ -21,9 +21,9 @@ use tracing::{debug, info, warn};
 
 use crate::challenges::{Challenges, is_validation};
 use crate::name::HostName;
-use crate::order::{Issued, Order, OrderError};
-use crate::plan::{Plan, Record};
-use crate::renewal;
+use crate::order::{Issued, Order, OrderError, OrderErrorKind, PendingOrder};
+use crate::plan::{Attempt, Plan, Record};
+use crate::{renewal, x509};
 
 /// The default ACME directory.
 pub const LETS_ENCRYPT: &str = instant_acme::LetsEncrypt::Production.url();
@@ -262,8 +262,8 @@ impl Certificates {
                     self.keys.lock().remove(&name);
                     work.push(Box::pin(self.save(name)));
                 }
-                while let Some((name, attempt)) = plan.start_next(now_s, MAX_ORDERS_AT_ONCE) {
-                    work.push(Box::pin(self.order(name, attempt)));
+                while let Some(attempt) = plan.start_next(now_s, MAX_ORDERS_AT_ONCE) {
+                    work.push(Box::pin(self.order(attempt)));
                 }
                 if let Some((name, chain)) = plan.start_query(now_s) {
                     work.push(Box::pin(self.query_renewal(name, chain)));
@@ -290,42 +290,58 @@ impl Certificates {
         self.plan.lock().advised(unix_s(), &name, &chain, advice);
     }
 
-    async fn order(&self, name: HostName, attempt: usize) {
+    async fn order(&self, Attempt { name, is_fallback, pending }: Attempt) {
         // The time of the attempt is stored first, so that a server that keeps restarting does not exhaust the authority's limits.
         self.save(name.clone()).await;
 
-        // Attempts alternate between the challenge types, because either port may be blocked.
-        let is_odd = attempt % 2 == 1;
-        let by_http = match self.own(&name) {
-            Some(own) => own.has_http && is_odd != own.prefers_http,
-            None => self.settings.has_http && is_odd,
+        let (has_http, prefers_http) = match self.own(&name) {
+            Some(own) => (own.has_http, own.prefers_http),
+            None => (self.settings.has_http, false),
         };
-        let issued = timeout(ORDER_TIMEOUT, self.issue(&name, by_http)).await;
-        self.challenges().remove(&name);
+        let by_http = pending.as_ref().map_or(is_fallback != prefers_http, |order| order.by_http) && has_http;
+        let outcome = timeout(ORDER_TIMEOUT, self.issue(&name, by_http, pending)).await;
+        let outcome = outcome
+            .unwrap_or_else(|_| Err("timed out waiting for the certificate authority".to_owned().into()));
 
-        match issued
-            .unwrap_or_else(|_| Err("timed out waiting for the certificate authority".to_owned().into()))
-        {
+        // A slow authority may still validate an interrupted order.
+        if !outcome.as_ref().is_err_and(|error| error.kind == OrderErrorKind::Interrupted) {
+            self.challenges().remove(&name);
+        }
+
+        match outcome {
             Ok(issued) => {
                 info!(%name, "certificate issued");
                 self.plan.lock().succeeded(unix_s(), &name, issued);
             }
-            Err(error) => {
+            Err(mut error) => {
                 warn!(%name, error = error.text, "failed to order certificate; will retry");
+                if error.kind == OrderErrorKind::Unreachable && !has_http {
+                    // There is no other port to try.
+                    error.kind = OrderErrorKind::Rejected;
+                }
                 self.plan.lock().failed(unix_s(), &name, error);
             }
         }
         self.save(name).await;
     }
 
-    async fn issue(&self, name: &HostName, by_http: bool) -> Result<Issued, OrderError> {
+    async fn issue(
+        &self,
+        name: &HostName,
+        by_http: bool,
+        pending: Option<PendingOrder>,
+    ) -> Result<Issued, OrderError> {
         let account_key = self.account_key.get_or_try_init(async || {
             let key = KeyPair::generate().map_err(|error| error.to_string())?.serialize_pem();
             let saved = self.vault.save(ACCOUNT_ENTRY, Some(key.clone())).await;
             saved.map(|()| key).map_err(|error| format!("failed to store the ACME account key: {error}"))
         });
-        let replaces = self.plan.lock().issued(name).and_then(|issued| renewal::identifier(&issued.chain));
+        let replaces = self.plan.lock().issued(name).and_then(|issued| x509::identifier(&issued.chain));
         let own = self.own(name);
+        let store = |order| -> BoxFuture<'_, ()> {
+            self.plan.lock().placed(name, order);
+            Box::pin(self.save(name.clone()))
+        };
         let order = Order {
             directory: self.settings.directory.as_deref().unwrap_or_default(),
             account_key: account_key.await?,
@@ -335,9 +351,13 @@ impl Certificates {
             share: own.and_then(|own| own.share.as_ref()),
             by_http,
             replaces,
+            pending,
+            store: &store,
         };
         let issued = order.place().await?;
-        self.keys.lock().insert(name.clone(), issued.load(order.fixed_key)?);
+        let loaded = issued.load(order.fixed_key);
+        let loaded = loaded.map_err(|text| OrderError { kind: OrderErrorKind::Rejected, ..text.into() })?;
+        self.keys.lock().insert(name.clone(), loaded);
         Ok(issued)
     }
 
@@ -381,9 +401,9 @@ pub fn stored_certificates(
 }
 
 fn records(stored: Vec<(String, String)>) -> impl Iterator<Item = (HostName, Record)> {
-    stored
-        .into_iter()
-        .filter_map(|(name, text)| Some((name.parse().ok()?, serde_json::from_str(&text).ok()?)))
+    stored.into_iter().filter_map(|(name, text)| {
+        Some((HostName::parse_or_ip(&name).ok()?, serde_json::from_str(&text).ok()?))
+    })
 }
 
 fn unix_s() -> u64 {

@@ -64,7 +64,8 @@ impl Challenges {
     pub fn tls_response(&self, hello: &ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let name: HostName = hello.server_name()?.parse().ok()?;
         let challenges = self.0.lock();
-        let challenge = challenges.iter().find(|challenge| challenge.name == name)?;
+        let challenge =
+            challenges.iter().find(|challenge| challenge.name.validation_name() == name.as_str())?;
         Some(Arc::clone(&challenge.certificate))
     }
 

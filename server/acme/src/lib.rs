@@ -11,6 +11,7 @@ mod name;
 mod order;
 mod plan;
 mod renewal;
+mod x509;
 
 pub use certificates::{
     AcmeDirectory, CertificateSettings, CertificateStatus, Certificates, GivenCertificate, LETS_ENCRYPT,
@@ -18,3 +19,4 @@ pub use certificates::{
 };
 pub use challenges::{ACME_PROTOCOL, CHALLENGE_PATH, Challenges, is_validation};
 pub use name::{HostName, NameError};
+pub use x509::Issuer;

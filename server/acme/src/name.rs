@@ -1,6 +1,7 @@
-//! Validated DNS host names.
+//! Validated host names.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,9 @@ const MAX_LABEL_LEN: usize = 63;
 const MAX_NAME_LEN: usize = 253;
 
 /// A lowercase DNS name without a trailing dot.
+///
+/// A certificate can also be ordered for an IP address. Only [`Self::parse_or_ip`] and the
+/// conversion from [`IpAddr`] create such a name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct HostName(String);
@@ -40,6 +44,35 @@ impl HostName {
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// Parses a DNS name or an IP address.
+    ///
+    /// # Errors
+    /// The text is neither.
+    pub fn parse_or_ip(text: &str) -> Result<Self, NameError> {
+        text.trim().parse::<IpAddr>().map_or_else(|_| text.parse(), |ip| Ok(ip.into()))
+    }
+
+    /// Returns the address if this is an IP address.
+    #[must_use]
+    pub fn ip(&self) -> Option<IpAddr> {
+        self.0.parse().ok()
+    }
+
+    /// Returns the server name that a TLS-ALPN-01 validation sends (RFC 8738, section 6).
+    pub(crate) fn validation_name(&self) -> String {
+        match self.ip() {
+            None => self.0.clone(),
+            Some(IpAddr::V4(ip)) => {
+                let [a, b, c, d] = ip.octets();
+                format!("{d}.{c}.{b}.{a}.in-addr.arpa")
+            }
+            Some(IpAddr::V6(ip)) => {
+                let digits = format!("{:032x}", ip.to_bits());
+                digits.chars().rev().flat_map(|digit| [digit, '.']).chain("ip6.arpa".chars()).collect()
+            }
+        }
     }
 
     /// The label that an offer gets if its owner names none: `OFFER-NODE`.
@@ -98,6 +131,12 @@ impl FromStr for HostName {
     }
 }
 
+impl From<IpAddr> for HostName {
+    fn from(ip: IpAddr) -> Self {
+        Self(ip.to_canonical().to_string())
+    }
+}
+
 impl TryFrom<String> for HostName {
     type Error = NameError;
 
@@ -109,5 +148,20 @@ impl TryFrom<String> for HostName {
 impl fmt::Display for HostName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_validated_by_their_reverse_names() {
+        let name = |text| HostName::parse_or_ip(text).unwrap().validation_name();
+
+        assert_eq!(name("Turn.example.org"), "turn.example.org");
+        assert_eq!(name("203.0.113.10"), "10.113.0.203.in-addr.arpa");
+        assert_eq!(name("2001:db8::1"), format!("1.{}8.b.d.0.1.0.0.2.ip6.arpa", "0.".repeat(23)));
+        assert!("203.0.113.10".parse::<HostName>().is_err());
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::CertificateStatus;
 use crate::name::HostName;
-use crate::order::{Issued, OrderError};
+use crate::order::{Issued, OrderError, OrderErrorKind, PendingOrder};
 use crate::renewal::Advice;
 
 /// The delays after failed orders; the last one is repeated.
@@ -24,6 +24,8 @@ const MAX_ATTEMPTS_PER_HOUR: usize = 5;
 /// The limits of the time between two queries for a certificate's renewal information.
 const MIN_QUERY_DELAY_S: u64 = 60;
 const MAX_QUERY_DELAY_S: u64 = 6 * HOUR_S;
+/// Let's Encrypt advises renewing certificates with a shorter lifetime after half of it.
+const SHORT_LIFETIME_S: u64 = 10 * 24 * HOUR_S;
 const HOUR_S: u64 = 3_600;
 const WEEK_S: u64 = 7 * 24 * HOUR_S;
 
@@ -47,6 +49,17 @@ struct Attempts {
     error: Option<String>,
     /// The end of the delay that the authority has asked for.
     retry_s: u64,
+    /// The order that the next attempt resumes.
+    #[serde(default)]
+    pending: Option<PendingOrder>,
+}
+
+/// An attempt to obtain a certificate.
+pub(crate) struct Attempt {
+    pub(crate) name: HostName,
+    /// Whether to validate on the other port, because the preferred one was unreachable.
+    pub(crate) is_fallback: bool,
+    pub(crate) pending: Option<PendingOrder>,
 }
 
 #[derive(Debug, Default)]
@@ -57,6 +70,9 @@ struct Entry {
     advised_s: Option<u64>,
     next_query_s: u64,
     is_ordering: bool,
+    /// The error of the last attempt, if that did not reach the preferred port. It is not stored,
+    /// so the first order after a restart always uses the preferred port.
+    unreachable: Option<String>,
 }
 
 pub(crate) struct Plan {
@@ -68,12 +84,13 @@ pub(crate) struct Plan {
 }
 
 impl Entry {
-    /// A certificate is renewed after two thirds of its lifetime, sooner on the authority's advice, and at once if another authority is
-    /// configured.
+    /// A certificate is renewed after two thirds of its lifetime, or after half of a short one. It
+    /// is renewed sooner on the authority's advice, and immediately if the authority has changed.
     fn due_s(&self, directory: &str) -> u64 {
         let issued = self.record.issued.as_ref().filter(|issued| issued.directory == directory);
         let renewal_s = issued.map_or(0, |issued| {
-            issued.not_after_s - issued.not_after_s.saturating_sub(issued.not_before_s) / 3
+            let lifetime_s = issued.not_after_s.saturating_sub(issued.not_before_s);
+            issued.not_after_s - lifetime_s / if lifetime_s < SHORT_LIFETIME_S { 2 } else { 3 }
         });
         renewal_s.min(self.advised_s.unwrap_or(u64::MAX)).max(self.allowed_s())
     }
@@ -115,6 +132,14 @@ impl Plan {
     pub(crate) fn require_fixed_key(&mut self, name: &HostName) {
         if let Some(entry) = self.entries.get_mut(name) {
             entry.record.issued.take_if(|issued| issued.key.is_some());
+            entry.record.attempts.pending.take_if(|pending| pending.key.is_some());
+        }
+    }
+
+    /// Records the order that an attempt has placed.
+    pub(crate) fn placed(&mut self, name: &HostName, order: PendingOrder) {
+        if let Some(entry) = self.entries.get_mut(name) {
+            entry.record.attempts.pending = Some(order);
         }
     }
 
@@ -191,8 +216,8 @@ impl Plan {
         self.waiting().map(|(due_s, _)| due_s).filter(|due_s| *due_s > now_s).min()
     }
 
-    /// Begins the next order that is due, unless `max_at_once` are running. Returns its name, and how often that has failed.
-    pub(crate) fn start_next(&mut self, now_s: u64, max_at_once: usize) -> Option<(HostName, usize)> {
+    /// Begins the next order that is due, unless `max_at_once` are running.
+    pub(crate) fn start_next(&mut self, now_s: u64, max_at_once: usize) -> Option<Attempt> {
         if self.entries.values().filter(|entry| entry.is_ordering).count() >= max_at_once {
             return None;
         }
@@ -209,7 +234,8 @@ impl Plan {
                 attempts.directory.clone_from(&self.directory);
                 attempts.started_s.insert(0, now_s);
                 attempts.started_s.truncate(MAX_ATTEMPTS_PER_HOUR);
-                return Some((name, attempts.failures));
+                let pending = attempts.pending.clone();
+                return Some(Attempt { name, is_fallback: entry.unreachable.is_some(), pending });
             }
             let error = format!(
                 "reached the limit of {MAX_NEW_NAMES_PER_WEEK} new host names per week for \
@@ -231,18 +257,37 @@ impl Plan {
         };
     }
 
+    /// Schedules the next attempt. If the preferred port was unreachable, the other one is tried
+    /// soon. Only then does the full delay apply, so a closed port never postpones the open one.
     pub(crate) fn failed(&mut self, now_s: u64, name: &HostName, error: OrderError) {
         let Some(entry) = self.entries.get_mut(name) else { return };
         let attempts = &mut entry.record.attempts;
-        if let Some(delay_s) = error.retry_after_s {
+        let OrderError { mut text, retry_after_s, kind } = error;
+
+        let mut delay_s = RETRY_DELAYS_S[attempts.failures.min(RETRY_DELAYS_S.len() - 1)];
+        if kind != OrderErrorKind::Interrupted {
+            attempts.pending = None;
+            match (entry.unreachable.take(), kind) {
+                (None, OrderErrorKind::Unreachable) => {
+                    entry.unreachable = Some(text.clone());
+                    delay_s = RETRY_DELAYS_S[0];
+                }
+                (Some(preferred), OrderErrorKind::Unreachable) => {
+                    text = format!("{preferred}. The other port also failed: {text}");
+                }
+                _ => {}
+            }
+        }
+
+        if let Some(delay_s) = retry_after_s {
             let delay_s = delay_s.clamp(RETRY_DELAYS_S[0], WEEK_S);
             attempts.retry_s = now_s + delay_s;
-            attempts.error =
-                Some(format!("{}; the certificate authority requested a retry in {delay_s} s", error.text));
+            text = format!("{text}; the certificate authority requested a retry in {delay_s} s");
         } else {
-            entry.not_before_s = now_s + RETRY_DELAYS_S[attempts.failures.min(RETRY_DELAYS_S.len() - 1)];
-            attempts.error = Some(error.text);
+            entry.not_before_s = now_s + delay_s;
         }
+
+        attempts.error = Some(text);
         attempts.failures += 1;
         entry.is_ordering = false;
     }
@@ -258,124 +303,4 @@ impl Plan {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const DAY_S: u64 = 24 * 3_600;
-    const START_S: u64 = 1_000 * DAY_S;
-
-    fn name(number: usize) -> HostName {
-        format!("n{number:02}.test").parse().unwrap()
-    }
-
-    fn plan(names: usize) -> Plan {
-        let mut plan = Plan::new(Some("ca".to_owned()));
-        plan.set_names((0..names).map(name).collect());
-        plan
-    }
-
-    /// Lets all due orders succeed with certificates of 90 days, and returns their number.
-    fn issue(plan: &mut Plan, now_s: u64) -> usize {
-        std::iter::from_fn(|| {
-            let (name, _) = plan.start_next(now_s, 1)?;
-            let (chain, key, directory) = (String::new(), None, "ca".to_owned());
-            plan.succeeded(
-                now_s,
-                &name,
-                Issued { chain, key, directory, not_before_s: now_s, not_after_s: now_s + 90 * DAY_S },
-            );
-            Some(())
-        })
-        .count()
-    }
-
-    #[test]
-    fn certificate_is_renewed_after_two_thirds_while_its_name_is_published() {
-        let mut plan = plan(2);
-        assert_eq!(issue(&mut plan, START_S), 2);
-        plan.set_names([name(0)].into());
-        assert_eq!(plan.next_due_s(START_S), Some(START_S + 60 * DAY_S));
-        assert_eq!(issue(&mut plan, START_S + 60 * DAY_S), 1);
-        assert_eq!(plan.take_expired(START_S + 89 * DAY_S), []);
-        assert_eq!(plan.take_expired(START_S + 90 * DAY_S), [name(1)]);
-        plan.directory = Some("another".to_owned());
-        assert!(plan.start_next(START_S + 61 * DAY_S, 1).is_some());
-    }
-
-    #[test]
-    fn failing_name_is_tried_five_times_in_an_hour_and_not_sooner_after_a_restart() {
-        let (mut plan, mut attempts) = (plan(1), 0);
-        for now_s in START_S..START_S + 3_600 {
-            if let Some((name, _)) = plan.start_next(now_s, 1) {
-                plan.failed(now_s, &name, "no such host".to_owned().into());
-                attempts += 1;
-            }
-        }
-        assert_eq!(attempts, 5);
-        assert!(plan.status(START_S, &name(0)).keeps_failing);
-        plan.restore(START_S + 1, name(0), Record { tried_s: START_S, ..Record::default() });
-        assert_eq!(plan.next_due_s(START_S + 1), Some(START_S + RESTART_DELAY_S));
-    }
-
-    fn restart(plan: &mut Plan, now_s: u64) {
-        let stored = serde_json::to_string(plan.record(&name(0)).unwrap()).unwrap();
-        plan.restore(now_s, name(0), serde_json::from_str(&stored).unwrap());
-    }
-
-    #[test]
-    fn failures_count_across_restarts() {
-        let mut plan = plan(1);
-        let of_earlier_release = r#"{"issued":null,"first_issued_s":null,"tried_s":0}"#;
-        plan.restore(START_S, name(0), serde_json::from_str(of_earlier_release).unwrap());
-        let mut attempts = Vec::new();
-        for now_s in (START_S..START_S + HOUR_S).step_by(60) {
-            restart(&mut plan, now_s);
-            if let Some((name, attempt)) = plan.start_next(now_s, 1) {
-                plan.failed(now_s, &name, "no such host".to_owned().into());
-                attempts.push(attempt);
-            }
-        }
-        assert_eq!(attempts, [0, 1, 2, 3, 4]);
-        assert!(plan.status(START_S, &name(0)).keeps_failing);
-    }
-
-    #[test]
-    fn delay_of_the_authority_replaces_shorter_and_longer_ones() {
-        let mut plan = plan(1);
-        let mut now_s = START_S;
-        for _ in RETRY_DELAYS_S {
-            now_s += HOUR_S;
-            plan.start_next(now_s, 1).unwrap();
-            plan.failed(now_s, &name(0), OrderError { text: String::new(), retry_after_s: Some(HOUR_S) });
-            assert_eq!(plan.next_due_s(now_s), Some(now_s + HOUR_S));
-        }
-        restart(&mut plan, now_s);
-        assert_eq!(plan.next_due_s(now_s), Some(now_s + HOUR_S));
-        plan.directory = Some("another".to_owned());
-        restart(&mut plan, now_s);
-        assert_eq!(plan.next_due_s(now_s), Some(now_s + RESTART_DELAY_S));
-    }
-
-    #[test]
-    fn advice_about_the_current_certificate_brings_its_renewal_forward() {
-        let mut plan = plan(1);
-        issue(&mut plan, START_S);
-        let advice = || Some(Advice { renewal_s: START_S + DAY_S, retry_after_s: Some(u64::MAX) });
-        for (chain, days) in [("replaced", 60), ("", 1)] {
-            assert!(plan.start_query(START_S).is_some());
-            assert!(plan.start_query(START_S).is_none());
-            plan.advised(START_S, &name(0), chain, advice());
-            assert_eq!(plan.next_due_s(START_S), Some(START_S + days * DAY_S));
-        }
-        assert!(plan.start_query(START_S + MAX_QUERY_DELAY_S - 1).is_none());
-        assert!(plan.start_query(START_S + MAX_QUERY_DELAY_S).is_some());
-    }
-
-    #[test]
-    fn new_names_are_limited_each_week() {
-        let mut plan = plan(MAX_NEW_NAMES_PER_WEEK + 5);
-        assert_eq!(issue(&mut plan, START_S), MAX_NEW_NAMES_PER_WEEK);
-        assert!(plan.status(START_S, &name(MAX_NEW_NAMES_PER_WEEK)).error.unwrap().contains("per week"));
-        assert_eq!(issue(&mut plan, START_S + WEEK_S), 5);
-    }
-}
+mod tests;

@@ -3,20 +3,12 @@
 use std::time::SystemTime;
 
 use chrono::DateTime;
-use instant_acme::CertificateIdentifier;
 use meetpoint_io::http::retry_after;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 use serde_json::Value;
-use yasna::Tag;
-use yasna::models::TaggedDerValue;
-use yasna::tags::TAG_INTEGER;
 
 use crate::client::Client;
 use crate::order::Failure;
-
-/// The object identifier 2.5.29.35 in DER.
-const AUTHORITY_KEY_IDENTIFIER: [u8; 3] = [0x55, 29, 35];
+use crate::x509::identifier;
 
 /// The authority's answer about one certificate.
 pub(crate) struct Advice {
@@ -52,40 +44,6 @@ fn time_in_window(answer: &Value, random: u64) -> Option<u64> {
     };
     let start_s = time_s("start")?;
     Some(start_s + random.checked_rem(time_s("end")?.checked_sub(start_s)?)?)
-}
-
-/// The identifier of the first certificate of a chain in PEM (RFC 9773, section 4.1; the fields are in RFC 5280, section 4.1).
-pub(crate) fn identifier(chain: &str) -> Option<CertificateIdentifier<'static>> {
-    let certificate = CertificateDer::from_pem_slice(chain.as_bytes()).ok()?;
-    let signed = sequence(&certificate)?.into_iter().next()?;
-    let extensions = sequence(field(&signed, Tag::context(3))?.value())?;
-    let extension = extensions.iter().find_map(|extension| {
-        let mut parts = fields(extension)?;
-        parts.pop().filter(|_| parts.first().is_some_and(|id| id.value() == AUTHORITY_KEY_IDENTIFIER))
-    })?;
-    let key = field(&parse(extension.value())?, Tag::context(0))?;
-    let serial = field(&signed, TAG_INTEGER)?;
-    Some(CertificateIdentifier::new(key.value().into(), serial.value().into()))
-}
-
-fn parse(der: &[u8]) -> Option<TaggedDerValue> {
-    yasna::parse_der(der, read).ok()
-}
-
-fn read(reader: yasna::BERReader<'_, '_>) -> yasna::ASN1Result<TaggedDerValue> {
-    reader.read_tagged_der()
-}
-
-fn sequence(der: &[u8]) -> Option<Vec<TaggedDerValue>> {
-    yasna::parse_der(der, |reader| reader.collect_sequence_of(read)).ok()
-}
-
-fn fields(value: &TaggedDerValue) -> Option<Vec<TaggedDerValue>> {
-    sequence(&yasna::construct_der(|writer| writer.write_tagged_der(value)))
-}
-
-fn field(value: &TaggedDerValue, tag: Tag) -> Option<TaggedDerValue> {
-    fields(value)?.into_iter().find(|field| field.tag() == tag)
 }
 
 #[cfg(test)]

@@ -70,10 +70,23 @@ export function curves(store) {
     Object.keys(RANGES_S).map((name) => h('option', { value: name }, `Last ${name}`)));
   /** @type {Point[]} */
   let points = [];
+  /** @type {number | undefined} */
+  let nodesNow;
   function draw() {
     if (!grid.clientWidth) return;
     const now = (Date.now() + store.skew) / 1000;
-    for (const one of charts) one.draw(points, [now - RANGES_S[range.value], now]);
+    const span = [now - RANGES_S[range.value], now];
+
+    // The newest sample can be a minute old, so the number of nodes ends with the current value.
+    const [nodes, ...others] = charts;
+    nodes.draw(nodesNow === undefined ? points : [...points, { unix_ms: now * 1000, nodes: nodesNow }], span);
+    for (const one of others) one.draw(points, span);
+  }
+  /** @param {number} online */
+  function setNodes(online) {
+    if (online === nodesNow) return;
+    nodesNow = online;
+    draw();
   }
   const poll = () => asking(store, notes, async (/** @type {AbortSignal} */ signal) => {
     points = (await get(`/v1/history?range=${range.value}`, signal)).items;
@@ -87,5 +100,5 @@ export function curves(store) {
     resize.disconnect();
     for (const one of charts) one.end();
   }
-  return { element: card('History', [h('p', { class: 'soft' }, 'All clusters, since the last restart or failover.'), range], notes, grid), draw, end };
+  return { element: card('History', [h('p', { class: 'soft' }, 'All clusters, since the last restart or failover.'), range], notes, grid), draw, setNodes, end };
 }

@@ -28,6 +28,7 @@ export function overview(store) {
     title.textContent = `Cluster: ${cluster.name}`;
     const isCut = store.isCut('nodes');
     const here = isCut ? store.status.clusters.find(({ name }) => name === cluster.name)?.nodes_present ?? 0 : store.present().length;
+    history.setNodes(store.status.clusters.reduce((sum, other) => sum + (other.name === cluster.name ? 0 : other.nodes_present), here));
     const list = [...paths.values()];
     const of = (name) => list.filter((path) => path.path === name).length;
     const rtts = quantiles(list.map((path) => path.rtt_ms).filter((rtt) => typeof rtt === 'number'));

@@ -1,7 +1,10 @@
-// The allocations of the relay.
+// The Relay page: URLs, certificates, allocations, refusals and usage.
 
+import { get } from '../api.js';
 import { bytes, card, count, h, plural, set, span } from '../dom.js';
-import { figure, head, nodeLink } from '../parts.js';
+import { asking, figure, head, nodeLink } from '../parts.js';
+import { refusalsCard, usageCard } from '../relay/activity.js';
+import { endpointsCard } from '../relay/endpoints.js';
 import { table } from '../table.js';
 
 export function relay(store) {
@@ -19,6 +22,14 @@ export function relay(store) {
     { title: 'Expires in', right: true, minor: true, cell: (one) => span(one.lifetime_left_s) },
   ], 'No active allocations.');
   const rows = card('Allocations', null, list.element);
+  const endpoints = endpointsCard(store);
+  const refusals = refusalsCard(store);
+  const usage = usageCard(store);
+  const notes = h('div', {});
+  const end = asking(store, notes, async (signal) => {
+    const [{ items }] = await Promise.all([get('/v1/relay/endpoints', signal), refusals.load(signal), usage.load(signal)]);
+    endpoints.show(items);
+  });
   function show() {
     off.hidden = store.sessions !== null;
     rows.hidden = figures.hidden = store.sessions === null;
@@ -32,7 +43,7 @@ export function relay(store) {
       figure('Sent to clients', bytes(sum((one) => one.to_client.bytes)), plural(sum((one) => one.to_client.packets), 'packet')));
     list.show(all);
   }
-  return { title: 'Relay', lists: ['sessions'], element: [head('Relay', h('p', { class: 'soft' }, 'Active TURN allocations across all servers and seeds.')), off, missing, figures, rows], show };
+  return { title: 'Relay', lists: ['sessions'], element: [head('Relay', h('p', { class: 'soft' }, 'The TURN relays of all servers and seeds.')), notes, off, missing, figures, ...endpoints.element, rows, refusals.element, usage.element], show, end };
 }
 
 /** @type {(missing: { relay: string, cluster: string | null, reason: string }) => string} */

@@ -113,7 +113,7 @@ impl RelayServer {
         let mut streams = Streams::new(sockets.streams, ListenerId(udp.len() as u8), tls, trusted_proxies);
         let (adopted, http) = streams.adopt_from(http);
         let adopted = turn.as_ref().is_none_or(|turn| turn.over_http).then_some(adopted);
-        let listeners = Listeners { udp, streams: [streams.listeners(), vec![http]].concat() };
+        let listeners = Listeners { udp, streams: [streams.listeners(), http].concat() };
         let in_kernel = turn.as_ref().is_some_and(|turn| turn.in_kernel);
         let kernel = if in_kernel { kernel_relay(&sockets.udp, addresses.clone()) } else { Vec::new() };
         let max_offloads = kernel.first().map_or(0, KernelChannels::capacity);

@@ -71,7 +71,7 @@ pub(crate) struct Streams {
     tls: Arc<ServerConfig>,
     trusted_proxies: Vec<Cidr>,
     limits: StreamLimits,
-    adopted: Option<(ListenerId, mpsc::Receiver<Adopted>)>,
+    adopted: Option<(Port, mpsc::Receiver<Adopted>)>,
 }
 
 /// The parts of the server that the listeners and their connections need.
@@ -113,12 +113,17 @@ impl Streams {
         Self { sockets, first, tls, trusted_proxies, limits: StreamLimits::default(), adopted: None }
     }
 
-    /// Also serves connections of the HTTP listener. Returns their queue, and their listener, which follows [`Self::listeners`].
-    pub(crate) fn adopt_from(&mut self, addr: SocketAddr) -> (mpsc::Sender<Adopted>, StreamListener) {
-        let id = ListenerId(self.first.0 + self.listeners().len() as u8);
+    /// Also serves connections of the HTTP listener. Returns their queue, and one listener for each
+    /// transport. These follow [`Self::listeners`].
+    pub(crate) fn adopt_from(&mut self, addr: SocketAddr) -> (mpsc::Sender<Adopted>, Vec<StreamListener>) {
+        let tcp = ListenerId(self.first.0 + self.listeners().len() as u8);
+        let tls = ListenerId(tcp.0 + 1);
+
         let (sender, queue) = mpsc::channel(ADOPTION_QUEUE);
-        self.adopted = Some((id, queue));
-        (sender, StreamListener { id, transport: StreamKind::Tcp.into(), addr })
+        self.adopted = Some((Port { kind: StreamKind::Tcp, listener: tcp, other: Some(tls) }, queue));
+
+        let listener = |id, kind: StreamKind| StreamListener { id, transport: kind.into(), addr };
+        (sender, vec![listener(tcp, StreamKind::Tcp), listener(tls, StreamKind::Tls)])
     }
 
     /// The listeners for the machine's configuration, with their bound addresses: first one for each socket's own transport, then one for
@@ -160,8 +165,8 @@ impl Streams {
             let acceptor = Acceptor { socket, port, shared: Arc::clone(&shared) };
             accepting.spawn(acceptor.run());
         }
-        if let Some((listener, queue)) = self.adopted {
-            accepting.spawn(shared.adopt_all(listener, queue));
+        if let Some((port, queue)) = self.adopted {
+            accepting.spawn(shared.adopt_all(port, queue));
         }
         tokio::select! {
             // Without any listener this is the only thing to wait for.

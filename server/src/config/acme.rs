@@ -1,9 +1,10 @@
 //! The flags for automatic certificates, shared by servers and seeds.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use clap::Args;
 use meetpoint_acme::{AcmeDirectory, HostName, LETS_ENCRYPT};
+use meetpoint_proto::addr;
 use meetpoint_proto::seed::Host;
 
 use super::{ConfigError, ServeConfig, StreamAddr};
@@ -24,10 +25,11 @@ pub struct AcmeArgs {
     /// change, so existing join tokens remain valid.
     #[arg(long, env = "MEETPOINT_ACME", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub acme: Option<bool>,
-    /// Host names for which --acme obtains certificates.
+    /// Host names or IP addresses for which --acme obtains certificates.
     ///
-    /// The first name is used in `turns:` URLs. Defaults to the public host name of this machine.
-    #[arg(long = "acme-domain", env = "MEETPOINT_ACME_DOMAIN", value_name = "NAME", value_delimiter = ',', value_parser = domain)]
+    /// The first one is used in `turns:` URLs. Defaults to the public host name of this machine, or
+    /// to its public IP address if it has no name.
+    #[arg(long = "acme-domain", env = "MEETPOINT_ACME_DOMAIN", value_name = "NAME", value_delimiter = ',', value_parser = domain_or_ip)]
     pub acme_domains: Vec<HostName>,
     /// Address to listen on for the HTTP-01 challenges of --acme, or `off`.
     ///
@@ -58,7 +60,15 @@ impl ServeConfig {
 
         let only_seed = self.seeds.first().filter(|_| self.seeds.len() == 1).map(|seed| &seed.host);
         let mut hosts = self.public_host.iter().chain(only_seed).chain(&self.external_ip);
-        hosts.find_map(public_name).into_iter().collect()
+        let name = hosts.clone().find_map(public_name);
+
+        // A name that replicated servers share is better than this machine's address.
+        let has_shared_name =
+            self.raft.is_some() && self.seeds.iter().any(|seed| public_name(&seed.host).is_some());
+        if name.is_none() && self.acme.is_enabled() && !has_shared_name {
+            return hosts.find_map(public_ip).into_iter().collect();
+        }
+        name.into_iter().collect()
     }
 
     /// Returns the names for which `--acme` obtains certificates.
@@ -119,6 +129,17 @@ pub(crate) fn public_name(host: &Host) -> Option<HostName> {
     }
 }
 
+fn public_ip(host: &Host) -> Option<HostName> {
+    match host {
+        Host::Ip(ip) if addr::is_public(*ip) => Some((*ip).into()),
+        _ => None,
+    }
+}
+
+fn domain_or_ip(text: &str) -> Result<HostName, String> {
+    text.trim().parse::<IpAddr>().map_or_else(|_| domain(text), |ip| Ok(ip.into()))
+}
+
 fn domain(text: &str) -> Result<HostName, String> {
     if text.contains('*') {
         return Err("wildcard names are not supported; list each host name".to_owned());
@@ -147,6 +168,9 @@ mod tests {
             ("--public a.test:443", ""),
             ("--public a.test --acme=false --acme-directory https://ca.test/dir", ""),
             ("--acme --public A.test:443 --external-ip b.test", "a.test"),
+            ("--acme --public 20.0.0.1:443", "20.0.0.1"),
+            ("--acme --public 20.0.0.1 --external-ip b.test", "b.test"),
+            ("--acme --public a.test --acme-domain 2a00:0::1", "2a00::1"),
             ("--acme --seed main@a.test:443", "a.test"),
             ("--acme --public a.test --seed a@a.test:443,other@b.test:443", "a.test"),
             ("--acme --public a.test --acme-domain c.test,b.test", "c.test b.test"),
@@ -158,7 +182,7 @@ mod tests {
     #[test]
     fn settings_that_cannot_work_are_rejected() {
         for (flags, expected) in [
-            ("--acme --public 20.0.0.1", "--acme-domain"),
+            ("--acme --public 10.0.0.1", "--acme-domain"),
             ("--acme --public a.test --tls-cert c --tls-key k", "--tls-cert"),
             ("--acme --public a.test --acme-directory off", "--acme-directory off"),
         ] {

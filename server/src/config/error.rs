@@ -38,8 +38,8 @@ pub enum ConfigError {
     AcmeConflict(&'static str),
     /// `--acme` is set, but no host name is known.
     #[error(
-        "--acme requires a host name, and does not support IP addresses; create a DNS record for \
-         this machine and specify it with --acme-domain NAME (or --public NAME on a server)"
+        "--acme requires a host name or a public IP address, but none is configured; specify one \
+         with --acme-domain (or with --public on a server)"
     )]
     AcmeWithoutName,
     /// `--acme-domain` lists too many names.

@@ -46,7 +46,7 @@ pub struct RelayArgs {
     pub relay_allow_peers: Vec<Cidr>,
     /// Address ranges that the relay must never send to.
     ///
-    /// This takes precedence over --relay-allow-peer.
+    /// This takes precedence over --relay-allow-peer. Set both lists on each server and seed.
     #[arg(
         long = "relay-deny-peer",
         env = "MEETPOINT_RELAY_DENY_PEER",

@@ -85,6 +85,24 @@ pub struct SeedArgs {
     /// the same time.
     #[arg(long, env = "MEETPOINT_RELAY_SHARED_PORTS", value_name = "MIN-MAX", value_parser = shared_ports)]
     pub relay_shared_ports: Option<PortRange>,
+    /// Non-public address ranges that this seed's relay is allowed to send to.
+    #[arg(
+        long = "relay-allow-peer",
+        env = "MEETPOINT_RELAY_ALLOW_PEER",
+        value_name = "CIDR",
+        value_delimiter = ','
+    )]
+    pub relay_allow_peers: Vec<Cidr>,
+    /// Address ranges that this seed's relay must never send to.
+    ///
+    /// This takes precedence over --relay-allow-peer. The server's lists do not apply to seeds.
+    #[arg(
+        long = "relay-deny-peer",
+        env = "MEETPOINT_RELAY_DENY_PEER",
+        value_name = "CIDR",
+        value_delimiter = ','
+    )]
+    pub relay_deny_peers: Vec<Cidr>,
     /// Address ranges of trusted TCP proxies in front of the seed.
     ///
     /// These proxies can report client addresses using the PROXY protocol.
@@ -120,6 +138,8 @@ impl SeedArgs {
         args.relay.relay_ips = self.relay_ips;
         args.relay.relay_ports = self.relay_ports.unwrap_or(args.relay.relay_ports);
         args.relay.relay_shared_ports = self.relay_shared_ports;
+        args.relay.relay_allow_peers = self.relay_allow_peers;
+        args.relay.relay_deny_peers = self.relay_deny_peers;
         args.quotas = self.quotas;
         args.acme = self.acme;
 

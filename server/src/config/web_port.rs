@@ -33,6 +33,12 @@ impl ServeConfig {
         !self.access_limits.trusted_proxies.is_empty()
     }
 
+    /// Returns `true` if the settings suggest that the server is meant for TURN clients, not nodes.
+    pub(crate) fn may_be_turn_only(&self) -> bool {
+        self.relay.is_some()
+            && (self.seeds.is_empty() || !self.relay_auth.secrets.is_empty() || !self.allows_turn_over_http())
+    }
+
     /// Returns the port on which clients reach `--http`, if it is known to be a public one.
     pub(crate) fn web_port(&self) -> Option<u16> {
         let hosts = [&self.public_host, &self.external_ip];

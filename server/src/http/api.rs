@@ -99,6 +99,8 @@ fn access_routes() -> OpenApiRouter<App> {
 fn relay_routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
         .routes(routes!(relay::credentials::create))
+        .routes(routes!(relay::endpoints::list))
+        .routes(routes!(relay::refusals::list))
         .routes(routes!(relay::usage::list))
         .routes(routes!(relay::usage::export))
         .routes(routes!(relay::limits::list_quotas))

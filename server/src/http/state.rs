@@ -140,6 +140,14 @@ impl App {
         Self(Arc::new(state))
     }
 
+    /// Returns the relays of this process: the STUN and TURN server, and the member relay if it
+    /// has started.
+    pub(crate) fn local_relays(&self) -> Vec<RelayHandle> {
+        let mut relays = vec![self.stun.machines.clone()];
+        relays.extend(self.links.linker.sites.member_relay.handle());
+        relays
+    }
+
     /// Runs a change to completion even if the client disconnects. Changes outside the registry (files, allocations, draining) need
     /// this; the registry's writer completes its transactions in any case.
     pub(crate) async fn finish<T, E>(

@@ -29,7 +29,7 @@ use meetpoint_io::tls::Validity;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::seed::Host;
 use meetpoint_raft_types::MoveAside;
-use meetpoint_relay::STUN_ALPN;
+use meetpoint_relay::{STUN_ALPN, TURN_ALPN};
 use parking_lot::{Mutex, RwLock};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::ServerConfig;
@@ -47,6 +47,7 @@ use crate::types::warning::{CertificateWarning, Warning};
 use crate::util::clock::UnixMs;
 
 use automatic::Automatic;
+pub(crate) use certificate::CertificateSummary;
 pub(crate) use reload::{Watched, repin, watch};
 
 /// The server's TLS identity: the current certificate and key, and their files.
@@ -279,7 +280,19 @@ impl Identity {
         }
 
         let listed = || certificate::first_name(self.current.read().certified.cert.first()?);
-        self.automatic.name().or_else(listed).map(|name| Host::Dns(name.to_string()))
+        self.automatic
+            .name()
+            .or_else(listed)
+            .map(|name| name.ip().map_or_else(|| Host::Dns(name.to_string()), Host::Ip))
+    }
+
+    /// Describes the certificate that TURN clients receive when they connect to `name`.
+    pub(crate) fn summary(&self, name: Option<&HostName>) -> Option<CertificateSummary> {
+        let name = name.cloned().or_else(|| self.automatic.name());
+        let issued = name.and_then(|name| self.automatic.certificate(name.as_str()));
+
+        let certified = issued.unwrap_or_else(|| Arc::clone(&self.current.read().certified));
+        CertificateSummary::of(certified.cert.first()?)
     }
 
     /// Sets the host by which clients reach the server.
@@ -364,11 +377,13 @@ impl ResolvesServerCert for Identity {
 
         let issued = match hello.server_name() {
             Some(name) => self.automatic.certificate(name),
-            // Some TURN clients verify the host name without sending it.
-            None if hello.alpn().is_none_or(|mut offered| offered.any(|name| name == STUN_ALPN)) => {
-                self.automatic.name().and_then(|name| self.automatic.certificate(name.as_str()))
-            }
-            None => None,
+            None => self.automatic.ip_certificate().or_else(|| {
+                // Some TURN clients verify the host name without sending it.
+                let is_turn = hello
+                    .alpn()
+                    .is_none_or(|mut offered| offered.any(|name| [TURN_ALPN, STUN_ALPN].contains(&name)));
+                if is_turn { self.automatic.certificate(self.automatic.name()?.as_str()) } else { None }
+            }),
         };
         issued.or_else(|| Some(Arc::clone(&self.current.read().certified)))
     }

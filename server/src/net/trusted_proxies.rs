@@ -7,7 +7,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::OnceLock;
+use std::time::Instant;
 
 use meetpoint_proto::{AddressClass, addr};
 use meetpoint_relay::proxy_protocol;
@@ -17,18 +17,19 @@ use tracing::warn;
 
 use crate::net::hop::{Hop, Hops};
 use crate::types::warning::Warning;
+use crate::util::last_seen::LastSeen;
 
 /// The networks of the trusted proxies.
 pub(crate) struct TrustedProxies {
     blocks: Vec<Cidr>,
-    /// The first proxy that was seen and is not trusted.
-    unnamed: OnceLock<IpAddr>,
+    /// The most recent proxy that was seen and is not trusted.
+    unnamed: LastSeen<IpAddr>,
     hops: Hops,
 }
 
 impl TrustedProxies {
     pub(crate) fn new(blocks: Vec<Cidr>) -> Self {
-        Self { blocks, unnamed: OnceLock::new(), hops: Hops::default() }
+        Self { blocks, unnamed: LastSeen::default(), hops: Hops::default() }
     }
 
     /// Whether this address belongs to a trusted proxy.
@@ -62,14 +63,14 @@ impl TrustedProxies {
     pub(crate) fn note_unnamed(&self, ip: IpAddr) {
         let ip = ip.to_canonical();
         let is_near = matches!(addr::classify(ip), AddressClass::Loopback | AddressClass::Private);
-        if is_near && self.unnamed.set(ip).is_ok() {
+        if is_near && self.unnamed.record(Instant::now(), ip) {
             let warning = Warning::UnnamedProxy(ip);
             warn!(code = warning.code(), "{warning}");
         }
     }
 
-    /// The warning about an untrusted proxy, if one was seen.
+    /// The warning about an untrusted proxy, if one was seen recently.
     pub(crate) fn warning(&self) -> Option<Warning> {
-        self.unnamed.get().copied().map(Warning::UnnamedProxy)
+        self.unnamed.get(Instant::now()).map(Warning::UnnamedProxy)
     }
 }

@@ -4,7 +4,7 @@
 //! The leader sends the same [`messages`] to every relay, one request at a time, and the relay's
 //! [`responder`] handles them. Only the transport differs: a direct function call, a connection
 //! between servers, or a seed link. The [`member`] module monitors a single relay, and [`sessions`]
-//! queries the whole fleet.
+//! and [`refusals`] query the whole fleet.
 //!
 //! Servers read revocations and quotas from their own copy of the registry. Seeds do not have a
 //! registry, so the leader sends them this data with user names replaced by pseudonyms (see
@@ -12,11 +12,13 @@
 
 mod member;
 mod messages;
+mod refusals;
 mod responder;
 mod seed_users;
 mod sessions;
 #[cfg(test)]
 mod tests;
+mod web_access;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,8 +34,9 @@ use tokio::sync::watch;
 
 use member::Relay;
 pub(crate) use member::{Fault, Member, REPORT_INTERVAL};
-pub(crate) use messages::{Request, WebAccess};
-pub(crate) use responder::Responder;
+pub(crate) use messages::{ClosedPort, ClosedReason, Request, WebAccess};
+pub(crate) use refusals::RelayRefusals;
+pub(crate) use responder::{Responder, respond_for_member_relay};
 pub(crate) use seed_users::SeedUsers;
 pub(crate) use sessions::{Listed, Missing};
 
@@ -92,6 +95,11 @@ impl RelayName {
         Self { id: server_relay_id(server), cluster: None }
     }
 
+    /// The name of the [member relay](super::members).
+    pub(crate) fn of_members() -> Self {
+        Self { id: "members".to_owned(), cluster: None }
+    }
+
     /// A number of 61 bits that every leader computes alike: 0 for a single server, and lower for servers than for seeds.
     fn number(&self) -> u64 {
         if *self == Self::of_server(None) {
@@ -105,7 +113,8 @@ impl RelayName {
 }
 
 impl Fleet {
-    /// This server, the other servers that have reported, and all linked seeds.
+    /// This server, the other servers that have reported, and all linked seeds. The member relay
+    /// is not included, because it reports no version.
     pub(crate) fn reports(&self) -> Vec<RelayReport> {
         let relays = self.0.relays.lock();
         let reports = relays.values().map(|relay| relay.report.lock().clone());

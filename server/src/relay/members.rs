@@ -9,6 +9,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures_util::future::join;
 use meetpoint_proto::PresenceId;
 use meetpoint_proto::wire::{MEMBER_RELAY_IP, MEMBER_RELAY_NAME, StunAccess};
 use meetpoint_relay::{
@@ -22,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::error;
 
+use super::refusal_log;
 use crate::net::identity::Identity;
 use crate::util::clock::UnixMs;
 use crate::util::random;
@@ -35,6 +37,8 @@ pub(crate) struct MemberRelayContext {
     pub(crate) limits: Limits,
     pub(crate) identity: Arc<Identity>,
     pub(crate) http: SocketAddr,
+    /// The keys of the TURN relay. Only their revocations and quotas apply to the member relay.
+    pub(crate) turn_keys: watch::Receiver<RelayKeys>,
     pub(crate) tasks: TaskTracker,
     pub(crate) shutdown: CancellationToken,
 }
@@ -52,8 +56,9 @@ impl MemberRelay {
         context: &MemberRelayContext,
     ) -> Result<StunChannels, Box<dyn std::error::Error>> {
         let secrets = Secrets::new(vec![Secret::new(&random::bytes::<32>()?)?])?;
+        let restrictions = Arc::clone(&context.turn_keys.borrow().restrictions);
         let keys =
-            RelayKeys { secrets: secrets.clone(), users: Users::default(), restrictions: Arc::default() };
+            watch::Sender::new(RelayKeys { secrets: secrets.clone(), users: Users::default(), restrictions });
         let config = Config {
             turn: Some(TurnConfig {
                 ports: DEFAULT_PORTS,
@@ -69,7 +74,7 @@ impl MemberRelay {
             limits: context.limits,
             tls: context.identity.server_config(&[])?,
             trusted_proxies: Vec::new(),
-            keys: watch::channel(keys).1,
+            keys: keys.subscribe(),
             addresses: watch::channel(Addresses { external: None, relay: vec![MEMBER_RELAY_IP] }).1,
             seed: random::bytes()?,
         };
@@ -77,13 +82,24 @@ impl MemberRelay {
         let (server, channels) = RelayServer::new(Sockets::default(), config)?;
         *self.0.lock() = Some(Running { secrets, handle: server.handle() });
 
+        let refusals = refusal_log::run(server.handle());
+        let restrictions = copy_restrictions(context.turn_keys.clone(), keys);
         let run = server.run(context.tasks.clone(), context.shutdown.clone(), context.shutdown.clone());
         context.tasks.spawn(async move {
-            if let Err(error) = run.await {
+            let outcome = tokio::select! {
+                outcome = run => outcome,
+                _ = join(refusals, restrictions) => Ok(()),
+            };
+            if let Err(error) = outcome {
                 error!(%error, "member relay failed; it will restart when a node needs it");
             }
         });
         Ok(channels)
+    }
+
+    /// Returns the relay, unless it has not started.
+    pub(crate) fn handle(&self) -> Option<RelayHandle> {
+        self.0.lock().as_ref().map(|running| running.handle.clone())
     }
 
     /// Issues a credential for a session. Returns `None` if the relay has not started.
@@ -109,5 +125,13 @@ impl MemberRelay {
         let Running { secrets, handle } = self.0.lock().clone()?;
 
         bool::from(secrets.password(username).as_bytes().ct_eq(password.as_bytes())).then_some(handle)
+    }
+}
+
+/// Keeps the restrictions in `to` equal to those in `from`.
+async fn copy_restrictions(mut from: watch::Receiver<RelayKeys>, to: watch::Sender<RelayKeys>) {
+    while from.changed().await.is_ok() {
+        let restrictions = Arc::clone(&from.borrow_and_update().restrictions);
+        to.send_modify(|keys| keys.restrictions = restrictions);
     }
 }

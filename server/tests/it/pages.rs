@@ -1,7 +1,7 @@
 //! Allowed origins, and the ways in which a page reaches a relay.
 
 use std::net::SocketAddr;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use hyper::Method;
@@ -228,6 +228,11 @@ async fn the_member_relay_only_connects_introduced_members() {
     let mut bob_control = join(&server, &page(&server, 2, "bob")).await;
     let (mut alice, access) = member_relay(&server, &mut alice_control).await;
     let (mut bob, _) = member_relay(&server, &mut bob_control).await;
+    for node in get("/v1/clusters/default/nodes").viewer(&server).await.json()["items"].as_array().unwrap() {
+        let path = format!("/v1/clusters/default/nodes/{}/attributes", node["id"].as_str().unwrap());
+        let reply = call(Method::PUT, &path).json(&json!({ "owner": node["name"] })).admin(&server).await;
+        assert!(reply.status.is_success(), "{}", reply.text);
+    }
 
     let alice_addr = alice.allocate().await;
     let bob_addr = bob.allocate().await;
@@ -254,6 +259,20 @@ async fn the_member_relay_only_connects_introduced_members() {
         first = bob.data() => assert_eq!(first, b"introduced"),
         () = repeat => {}
     }
+
+    let sessions = get("/v1/relay/sessions").viewer(&server).await.json();
+    assert_eq!([&sessions["items"][0]["relay"], &sessions["items"][1]["relay"]], ["members"; 2]);
+    let metrics = get("/metrics").viewer(&server).await;
+    assert!(metrics.text.contains("meetpoint_relay_allocations 2"));
+
+    // The usage is collected, exceeds the quota, and closes the allocation.
+    let quota = json!({ "bytes_per_day": 1 });
+    assert_eq!(call(Method::PUT, "/v1/relay/quotas/*").json(&quota).admin(&server).await.status, 204);
+    while get("/v1/relay/sessions").viewer(&server).await.json()["items"] != json!([]) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let usage = get("/v1/relay/usage").viewer(&server).await.json();
+    assert_eq!(usage["items"][0]["user"], "default/alice");
 
     let mut elsewhere = Client::with(server.info.stun[0].primary, &access.username, &access.password).await;
     assert_eq!(elsewhere.code(ALLOCATE, &[TRANSPORT], None).await, Some(401));

@@ -15,6 +15,7 @@
 //! its hash and treats it as unknown. For this reason, username anonymity is only advertised if the
 //! operator enables it ([`Users::announcing_hashes`]).
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,13 +27,14 @@ use crate::credentials::{PasswordAlgorithm, Secret, SecretId, Secrets, TimeLimit
 use crate::holder::node_presence;
 use crate::message::{BINDING, Message};
 use crate::nonce::{Features, NonceKey, Origin};
+use crate::refusals::Requester;
 use crate::users::{LongTermKeys, User, Users};
 
 /// Usernames are shorter than 509 bytes (RFC 8489, section 14.3).
 const MAX_USERNAME_LEN: usize = 508;
 
 /// Why credentials were rejected. A client learns only that they are bad (RFC 8489, section 9.2.4); the reason is for the operator.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LoginFault {
     /// The credentials are for another realm.
     Realm,
@@ -171,6 +173,11 @@ impl Credential {
     /// The guest that has minted the credential.
     pub(crate) fn guest(&self) -> Option<SecretId> {
         self.secret.filter(|secret| secret.is_guest)
+    }
+
+    /// Identifies the holder of this credential in a refusal.
+    pub(crate) fn requester(&self, client: SocketAddr) -> Requester<'_> {
+        Requester { guest: self.guest(), user: self.user().as_bytes(), client }
     }
 
     /// True if both are the same credential, and not two of one user.

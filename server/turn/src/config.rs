@@ -17,7 +17,7 @@ pub const MAX_REALM_LEN: usize = 127;
 pub const MAX_SOURCE_SLOTS: u32 = 1 << 24;
 
 /// Two ports on two addresses of two families, each with and without TLS; and the HTTP port.
-pub const MAX_STREAM_LISTENERS: usize = 17;
+pub const MAX_STREAM_LISTENERS: usize = 18;
 
 /// Identifies a listener: an index into [`Config::listeners`], and beyond them into [`Config::streams`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -73,7 +73,8 @@
 //! * Responses never include SOFTWARE or a reason phrase, and only include FINGERPRINT if the
 //!   request did.
 //! * Handling an anonymous Binding request or relaying a packet does not allocate memory or take a
-//!   lock. The only exception is a packet that triggers offloading of its channel.
+//!   lock. The exceptions are a packet that triggers offloading of its channel, and the first
+//!   packets that are recorded as [`Refusals`].
 //! * No input from the network can cause a panic.
 //!
 //! # Scope
@@ -98,6 +99,7 @@ mod io;
 mod listeners;
 mod nonce;
 mod postponed;
+mod refusals;
 mod relay;
 mod response;
 mod restrictions;
@@ -124,11 +126,14 @@ pub use io::{Input, Output};
 pub use meetpoint_stun::{
     Family, IntegrityKey, IntegrityKind, Payload, Writer, attr, frame, message, read_xor_address,
 };
+pub use refusals::{
+    MAX_RECENT_REFUSALS, PeerRestriction, RefusalHistory, RefusalReason, Refusals, RefusedClient,
+};
 pub use relay::{
     Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Head, InsidePair,
     Load, MAX_LIFETIME, MAX_PEER_BLOCKS, Offload, OffloadId, OffloadTraffic, ParseCidrError, Quota,
-    QuotaRefusal, RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy,
-    ShardMessage, SharedSocket, Usage,
+    RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy, ShardMessage,
+    SharedSocket, Usage,
 };
 pub use restrictions::Restrictions;
 pub use server::{MAX_OUTPUTS, StunServer};

@@ -83,7 +83,7 @@ pub use guests::Load;
 pub(crate) use hash::ClientHasher;
 pub(crate) use icmp::Icmp;
 pub use offload::{Allowance, InsidePair, Offload, OffloadId, OffloadTraffic, RENEWAL_INTERVAL};
-pub use quota::{Quota, QuotaRefusal};
+pub use quota::Quota;
 pub use rate::ByteRate;
 pub(crate) use request::is_turn_request;
 pub use shard_messages::ShardMessage;

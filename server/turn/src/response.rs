@@ -11,11 +11,13 @@ use meetpoint_stun::{IntegrityKey, Writer};
 use crate::attr;
 use crate::auth::{Login, LoginFault, Refusal, is_from_node};
 use crate::budget::BudgetKey;
+use crate::credentials::TimeLimited;
 use crate::failed_logins::FailedLogin;
 use crate::five_tuple::FiveTuple;
 use crate::listeners::ListenerInfo;
 use crate::message::{ALLOCATE, ATTRIBUTE_HEADER_LEN, BINDING, Class, HEADER_LEN, Message};
 use crate::nonce::Origin;
+use crate::refusals::{RefusalReason, Requester};
 use crate::server::StunServer;
 
 /// Length of a FINGERPRINT with its header.
@@ -56,6 +58,13 @@ impl<'a> Request<'a> {
         } else {
             BudgetKey::Unproven(self.source.ip())
         }
+    }
+
+    /// Identifies the sender in a refusal, without verifying its credentials.
+    pub(crate) fn sender(&self) -> Requester<'_> {
+        let username = self.message.attribute(attr::USERNAME).unwrap_or_default();
+        let user = str::from_utf8(username).ok().and_then(|name| TimeLimited::parse(name)?.user);
+        Requester { guest: None, user: user.map_or(username, str::as_bytes), client: self.source }
     }
 
     /// The origin for which the request's nonce has to be valid.
@@ -214,6 +223,7 @@ impl StunServer {
 
         let username = request.message.attribute(attr::USERNAME).unwrap_or_default();
         self.counters.failed_logins.count(fault);
+        self.refusals.record(request.now, RefusalReason::Login(fault), request.sender(), None);
         self.failed_logins.add(request.source.ip(), FailedLogin::new(fault, username));
     }
 }

@@ -17,6 +17,7 @@ use crate::binding::classic;
 use crate::budget::Budgets;
 use crate::config::{Config, ConfigError, ListenerId};
 use crate::counters::Counters;
+use crate::credentials::SecretId;
 use crate::dial_back::{DialBacks, Probe, is_one_host};
 use crate::failed_logins::FailedLogins;
 use crate::five_tuple::FiveTuple;
@@ -24,9 +25,10 @@ use crate::io::{Input, Output};
 use crate::listeners::Listeners;
 use crate::message::{ALLOCATE, BINDING, Class, Message, ParseError, SEND, TransactionId};
 use crate::postponed::PostponedRequests;
+use crate::refusals::{RefusalReason, RefusalRecorder, Refusals};
 use crate::relay::{
-    AllocationInfo, AllocationTable, Allowance, Due, Icmp, OffloadId, OffloadTraffic, QuotaRefusal, Relay,
-    RelayId, ShardMessage, is_turn_request,
+    AllocationInfo, AllocationTable, Allowance, Due, Icmp, OffloadId, OffloadTraffic, Relay, RelayId,
+    ShardMessage, is_turn_request,
 };
 use crate::response::{Request, TurnError};
 use crate::restrictions::{GuestRestrictions, Restrictions};
@@ -55,7 +57,7 @@ pub struct StunServer {
     pub(crate) guests: GuestRestrictions,
     pub(crate) budgets: Budgets,
     pub(crate) counters: Counters,
-    pub(crate) last_refusal: Option<QuotaRefusal>,
+    pub(crate) refusals: RefusalRecorder,
     pub(crate) failed_logins: FailedLogins,
     /// The allocations, if the server relays.
     pub(crate) relay: Option<AllocationTable>,
@@ -94,7 +96,7 @@ impl StunServer {
             guests: GuestRestrictions::default(),
             budgets: Budgets::new(shared.clone()),
             counters: Counters::default(),
-            last_refusal: None,
+            refusals: RefusalRecorder::default(),
             failed_logins: FailedLogins::default(),
             postponed: PostponedRequests::default(),
             accepts_turn_over_udp: true,
@@ -246,10 +248,16 @@ impl StunServer {
         &self.counters
     }
 
-    /// The newest request that was refused because of a quota.
+    /// Returns the rejected requests and dropped packets. If a guest is given, only those of its
+    /// clients are included.
     #[must_use]
-    pub const fn last_refusal(&self) -> Option<&QuotaRefusal> {
-        self.last_refusal.as_ref()
+    pub fn refusals(&self, guest: Option<SecretId>) -> Refusals {
+        let mut refusals = Refusals::default();
+        self.refusals.add_to(&mut refusals, guest);
+        if let Some(relay) = &self.relay {
+            relay.drops.add_to(&mut refusals, guest);
+        }
+        refusals
     }
 
     /// Returns the failed logins since the last call.
@@ -377,6 +385,8 @@ impl StunServer {
                     return self.binding(&Request::new(now, *listener, tuple, message));
                 }
                 (Class::Request, _) if !self.accepts_turn_over_udp && !listener.transport.is_stream() => {
+                    let request = Request::new(now, *listener, tuple, message);
+                    self.refusals.record(now, RefusalReason::UdpDisabled, request.sender(), None);
                     &mut dropped.unsupported_method
                 }
                 (Class::Request, method) if is_relaying && is_turn_request(method) => {

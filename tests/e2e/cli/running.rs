@@ -17,6 +17,7 @@ mod live;
 mod logs;
 mod node;
 mod operate;
+mod refusals;
 mod relay_auth;
 mod restore;
 pub(crate) mod server;

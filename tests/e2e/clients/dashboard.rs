@@ -16,6 +16,7 @@ mod machines;
 mod operator;
 mod private_to_public;
 mod publishing;
+mod relay;
 mod rendering;
 mod rooms;
 mod scale;

@@ -17,6 +17,7 @@ use crate::input::secret_file;
 use crate::output::table::Table;
 use crate::output::{plural, warn};
 
+mod diagnostics;
 mod limits;
 
 const USERS: &str = "/v1/relay/users";
@@ -59,6 +60,7 @@ struct Session {
     /// The name under which a node appears in usage and quotas.
     account: Option<String>,
     client: String,
+    transport: String,
     relayed: Vec<String>,
     lifetime_left_s: u64,
     to_peer: Traffic,
@@ -84,6 +86,8 @@ pub(crate) async fn relay(args: RelayArgs, settings: &[Setting]) -> Result<(), F
         RelayCommand::Sessions { server, command } => {
             sessions(command.unwrap_or(SessionsCommand::List { server })).await
         }
+        RelayCommand::Urls { server } => diagnostics::urls(&server).await,
+        RelayCommand::Refusals { server } => diagnostics::refusals(&server).await,
         RelayCommand::Usage { server, period, user } => limits::usage(&server, period, user).await,
         RelayCommand::Quotas(command) => limits::quotas(command).await,
         RelayCommand::Revoke { server, user } => limits::revoke(&server, &user).await,
@@ -143,10 +147,7 @@ async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
                 missing.extend(Vec::<MissingRelay>::deserialize(&page["missing"]).unwrap_or_default());
             };
             let list = Client::new(&server, Access::Read)?.list_pages(SESSIONS, PAGE_SIZE, note).await?;
-            for MissingRelay { relay, reason } in missing {
-                let reason = if reason == "silent" { "not responding" } else { reason.as_str() };
-                warn(format!("cannot list allocations on relay {relay} because the relay is {reason}"));
-            }
+            warn_about_missing("allocations", missing);
             show_answer(&server, &list, session_table)?;
         }
         SessionsCommand::End { server, id } => {
@@ -155,6 +156,13 @@ async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+fn warn_about_missing(list: &str, missing: BTreeSet<MissingRelay>) {
+    for MissingRelay { relay, reason } in missing {
+        let reason = if reason == "silent" { "not responding" } else { reason.as_str() };
+        warn(format!("cannot list {list} on relay {relay} because the relay is {reason}"));
+    }
 }
 
 fn user_table(users: Vec<User>) -> String {
@@ -187,6 +195,7 @@ fn session_table(sessions: Vec<Session>) -> String {
         "BYTES TO PEER",
         "BYTES TO CLIENT",
         "RELAY",
+        "TRANSPORT",
     ]);
     for session in sessions {
         table.row([
@@ -198,6 +207,7 @@ fn session_table(sessions: Vec<Session>) -> String {
             session.to_peer.bytes.to_string(),
             session.to_client.bytes.to_string(),
             or_dash(session.relay),
+            session.transport,
         ]);
     }
     table.to_string()

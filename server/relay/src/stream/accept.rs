@@ -144,7 +144,7 @@ impl Shared {
     }
 
     /// Serves the connections that the HTTP listener hands over, until told to stop.
-    pub(super) async fn adopt_all(self: Arc<Self>, listener: ListenerId, mut queue: mpsc::Receiver<Adopted>) {
+    pub(super) async fn adopt_all(self: Arc<Self>, port: Port, mut queue: mpsc::Receiver<Adopted>) {
         // The machine tells the clients of a listener apart by address and port.
         let mut substitute_ports = (1024..=u16::MAX).cycle();
         while let Some(Adopted { stream, mut source, kind, admitted }) = queue.recv().await {
@@ -153,7 +153,8 @@ impl Shared {
                 source.set_port(substitute_ports.next().unwrap_or_default());
             }
 
-            let Some(permit) = self.permit(listener, source) else {
+            let listener = port.listener(kind).unwrap_or(port.listener);
+            let Some(permit) = self.permit(port.listener, source) else {
                 let reason = "too many relay connections, either in total or from this address";
                 let _ = admitted.send(Err(io::Error::other(reason)));
                 continue;

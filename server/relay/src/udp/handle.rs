@@ -6,7 +6,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use meetpoint_turn::{AllocationId, FailedLogins, Load, RelayPolicy, Restrictions, Secret, SecretId, Usage};
+use meetpoint_turn::{
+    AllocationId, FailedLogins, Load, Refusals, RelayPolicy, Restrictions, Secret, SecretId, Usage,
+};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot};
 
@@ -29,7 +31,7 @@ impl RelayHandle {
         Self { inboxes, adopted, guest: None }
     }
 
-    /// A handle whose allocations, usage and load are only those of one guest.
+    /// A handle whose allocations, usage, refusals and load are only those of one guest.
     #[must_use]
     pub fn for_guest(&self, guest: SecretId) -> Self {
         Self { guest: Some(guest), ..self.clone() }
@@ -115,6 +117,15 @@ impl RelayHandle {
             }
         }
         all
+    }
+
+    /// Returns the refusals of all shards, or `None` if the server is shutting down.
+    pub async fn refusals(&self) -> Option<Refusals> {
+        let mut all = Refusals::default();
+        for inbox in self.inboxes.iter() {
+            all.merge(&ask(inbox, |reply| Query::Refusals { guest: self.guest, reply }).await?);
+        }
+        Some(all)
     }
 
     /// Returns the failed logins since the last call.

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_turn::{
-    AllocationId, AllocationInfo, Counters, FailedLogins, Input, Load, QuotaRefusal, Restrictions, Secret,
+    AllocationId, AllocationInfo, Counters, FailedLogins, Input, Load, Refusals, Restrictions, Secret,
     SecretId, StunServer, Traffic, Transport, Usage,
 };
 use tokio::sync::oneshot;
 
-/// The counters of a shard, and its newest refusal.
+/// The counters and refusals of a shard.
 #[derive(Debug, Clone)]
 pub struct ShardState {
     /// The counters since the start.
     pub counters: Counters,
     /// The current number of allocations.
     pub allocations: usize,
-    /// The newest request that a quota did not allow.
-    pub last_refusal: Option<QuotaRefusal>,
+    /// The refusals since the start, including those of guests.
+    pub refusals: Refusals,
 }
 
 /// A snapshot of an allocation.
@@ -79,6 +79,8 @@ pub(crate) enum Query {
     ApplicationSecrets(Vec<Secret>),
     /// Take the failed logins since the last such query.
     FailedLogins { reply: oneshot::Sender<FailedLogins> },
+    /// Read the refusals.
+    Refusals { guest: Option<SecretId>, reply: oneshot::Sender<Refusals> },
     /// Read the counters.
     State { reply: oneshot::Sender<ShardState> },
 }
@@ -127,13 +129,13 @@ impl Query {
             Self::FailedLogins { reply } => {
                 let _ = reply.send(machine.take_failed_logins());
             }
+            Self::Refusals { guest, reply } => {
+                let _ = reply.send(machine.refusals(guest));
+            }
             Self::State { reply } => {
                 let [allocations, ..] = machine.relay_sizes();
-                let _ = reply.send(ShardState {
-                    counters: *machine.counters(),
-                    allocations,
-                    last_refusal: machine.last_refusal().cloned(),
-                });
+                let refusals = machine.refusals(None);
+                let _ = reply.send(ShardState { counters: *machine.counters(), allocations, refusals });
             }
         }
     }

@@ -37,7 +37,10 @@ pub(super) fn start(
 /// Accepts a challenge from the leader, in the form `NAME/KEY_AUTHORIZATION`.
 pub(super) fn accept_challenge(challenges: &Challenges, text: &str) -> io::Result<ProcessResponse> {
     let (name, key_authorization) = text.split_once('/').ok_or(io::ErrorKind::InvalidData)?;
-    challenges.insert(name.parse().map_err(io::Error::other)?, key_authorization.to_owned())?;
+    challenges.insert(
+        meetpoint_acme::HostName::parse_or_ip(name).map_err(io::Error::other)?,
+        key_authorization.to_owned(),
+    )?;
     Ok(ProcessResponse { status: 200, media_type: String::new(), body: Vec::new() })
 }
 

@@ -183,7 +183,9 @@ async fn try_all(app: &App) -> Vec<Check> {
                 Some(_) if !app.stun.addresses.has_relay_ips() => false,
                 // The probe is a UDP client.
                 Some(_) if app.stun.allows_turn_over_udp => {
-                    relay::round_trip(&app.service, app.stun.probe_addr).await.is_ok()
+                    let settings = app.controls.reloader().config().relay;
+                    let denied = settings.map(|settings| settings.deny).unwrap_or_default();
+                    relay::round_trip(&app.service, app.stun.probe_addr, &denied).await.is_ok()
                 }
                 _ => true,
             }

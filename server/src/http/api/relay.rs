@@ -1,9 +1,11 @@
 //! Endpoints for listing and deleting TURN allocations across all servers and seeds.
 
 pub(crate) mod credentials;
+pub(crate) mod endpoints;
 mod ice;
 pub(crate) mod limits;
 mod query;
+pub(crate) mod refusals;
 pub(crate) mod secrets;
 pub(crate) mod usage;
 pub(crate) mod users;
@@ -43,6 +45,7 @@ pub(crate) struct SessionView {
     /// The allocation's ID.
     id: String,
     /// The ID of the server or seed that hosts the allocation, as listed by `GET /v1/sites`.
+    /// It is `members` for the relay that connects web pages to the members of a private cluster.
     #[schema(example = "seed:paris")]
     relay: String,
     /// The cluster that the seed belongs to. `null` if the allocation is hosted by a server.
@@ -161,7 +164,7 @@ pub(crate) async fn list(
     Query(page): Query<PageQuery<u128>>,
 ) -> Result<Json<SessionPage>, Problem> {
     let (after, limit) = page.parse::<u128>()?;
-    relay(&app)?;
+    any_relay(&app)?;
     let (Page { items, next }, missing) = app.service.fleet().sessions(after, limit).await;
     let missing = missing.into_iter().chain(unlinked_seeds(&app)).map(MissingRelayView::from).collect();
     let items = items.into_iter().map(|listed| SessionView::new(&app, listed)).collect();
@@ -183,7 +186,7 @@ pub(crate) async fn end(
     State(app): State<App>,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Problem> {
-    relay(&app)?;
+    any_relay(&app)?;
     let unknown = || Problem::new(ProblemCode::UnknownRelaySession, "allocation not found");
     let id: u128 = id.parse().map_err(|_| unknown())?;
     let Some(listed) = app.service.fleet().session(id).await? else {
@@ -200,6 +203,11 @@ pub(crate) async fn end(
         service.fleet().end_session(listed).await.map_err(Problem::from)
     };
     if app.finish(end).await? { Ok(StatusCode::NO_CONTENT) } else { Err(unknown()) }
+}
+
+/// Like [`relay`], but also accepts the member relay.
+fn any_relay(app: &App) -> Result<(), Problem> {
+    if app.links.linker.sites.member_relay.handle().is_some() { Ok(()) } else { relay(app) }
 }
 
 /// Fails if neither a server nor a seed relays. A seed without a link may still do so.

@@ -122,9 +122,12 @@ pub(crate) async fn status(State(app): State<App>, process: ProcessSummary) -> R
     }
     let effective = app.service.cache().effective_here();
     let started = UnixMs(UnixMs::now().0.saturating_sub_unsigned(process.uptime_ms));
-    let mut warnings = warnings(&app, effective, started);
+    let mut warnings = warnings(&app, started);
     let (suspicions, nodes) =
         app.broker.query(|broker| (broker.suspicions(Instant::now()), broker.member_count())).await?;
+    if effective == EffectiveNetwork::Private && !is_turn_only(&app, nodes).await? {
+        warnings.insert(0, StatusWarning::from(&private_only(&app)));
+    }
     let near_limits = CapacityWarning::find(nodes, app.access.max_nodes);
     warnings.extend(near_limits.map(|limit| StatusWarning::from(&Warning::Capacity(limit))));
     warnings.extend(suspicions.into_iter().map(|found| StatusWarning::from(&Warning::Suspected(found))));
@@ -161,17 +164,30 @@ fn clusters(app: &App) -> BTreeMap<ClusterName, ClusterStatus> {
     all.map(status).collect()
 }
 
-/// The warnings of the start, with the one about the cluster's network computed anew, and those that were noticed since.
-fn warnings(app: &App, effective: EffectiveNetwork, started: UnixMs) -> Vec<StatusWarning> {
-    let (of_cluster, others): (Vec<&Warning>, Vec<&Warning>) = app
-        .diagnostics
-        .start_warnings
-        .iter()
-        .partition(|warning| matches!(warning, Warning::PrivateOnly { .. }));
-    let others = others.into_iter().filter(|warning| !has_resolved_since(app, warning, started));
-    let private_only = Warning::PrivateOnly { no_seed: false };
-    let of_cluster = of_cluster.first().copied().unwrap_or(&private_only);
-    let holds = (effective == EffectiveNetwork::Private).then_some(of_cluster);
+/// Returns `true` if the server is set up for TURN clients, and no node is online or was rejected.
+async fn is_turn_only(app: &App, nodes: usize) -> Result<bool, Problem> {
+    if nodes > 0 || !app.controls.reloader().config().may_be_turn_only() {
+        return Ok(false);
+    }
+
+    let cluster = app.service.cluster(DEFAULT_CLUSTER)?;
+    Ok(app.broker.query(move |broker| broker.refused_after(&cluster.name, None).next().is_none()).await?)
+}
+
+const fn is_private_only(warning: &Warning) -> bool {
+    matches!(warning, Warning::PrivateOnly { .. })
+}
+
+fn private_only(app: &App) -> Warning {
+    let at_start = app.diagnostics.start_warnings.iter().find(|warning| is_private_only(warning));
+    at_start.cloned().unwrap_or(Warning::PrivateOnly { no_seed: false })
+}
+
+/// Returns the warnings from the start that still apply, and those that were noticed since.
+fn warnings(app: &App, started: UnixMs) -> Vec<StatusWarning> {
+    let at_start = app.diagnostics.start_warnings.iter();
+    let at_start =
+        at_start.filter(|warning| !is_private_only(warning) && !has_resolved_since(app, warning, started));
     let plain = app.diagnostics.plain.is_seen().then_some(&Warning::PlainHttp);
     let damage = app.service.registry_fault().map(|fault| Warning::RegistryDamaged(fault.to_owned()));
     let troubles = app.raft_group.troubles.of_all.lock().clone();
@@ -187,7 +203,7 @@ fn warnings(app: &App, effective: EffectiveNetwork, started: UnixMs) -> Vec<Stat
         .chain(app.stun.addresses.faults())
         .chain(crate::http::state::missing_relay::warnings(app))
         .collect();
-    holds.into_iter().chain(others).chain(plain).chain(&found).map(StatusWarning::from).collect()
+    at_start.chain(plain).chain(&found).map(StatusWarning::from).collect()
 }
 
 /// Returns `true` for an `unresolved_seed` warning if the seed has been verified since startup.

@@ -3,12 +3,13 @@
 //! Tokens sent this way can be intercepted in transit.
 
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::{AddressClass, addr};
 use parking_lot::Mutex;
 use tracing::warn;
+
+use crate::util::last_seen::LastSeen;
 
 /// The least time between two warnings in the log, which any client can cause.
 const LOG_INTERVAL: Duration = Duration::from_secs(600);
@@ -16,7 +17,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(600);
 /// Records whether a public client has used plain HTTP.
 #[derive(Default)]
 pub(crate) struct PlainHttp {
-    is_seen: AtomicBool,
+    seen: LastSeen<()>,
     told: Mutex<Option<Instant>>,
 }
 
@@ -26,7 +27,7 @@ impl PlainHttp {
         if addr::classify(source) != AddressClass::Public {
             return;
         }
-        self.is_seen.store(true, Ordering::Relaxed);
+        self.seen.record(now, ());
         let mut told = self.told.lock();
         if told.is_none_or(|at| now.saturating_duration_since(at) >= LOG_INTERVAL) {
             *told = Some(now);
@@ -38,9 +39,9 @@ impl PlainHttp {
         }
     }
 
-    /// Whether a public client has used plain HTTP.
+    /// Whether a public client has recently used plain HTTP.
     pub(crate) fn is_seen(&self) -> bool {
-        self.is_seen.load(Ordering::Relaxed)
+        self.seen.get(Instant::now()).is_some()
     }
 }
 

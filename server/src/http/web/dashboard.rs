@@ -94,6 +94,10 @@ files! {
     "/dashboard/pages/paths.js" = "pages/paths.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/published.js" = "pages/published.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/relay.js" = "pages/relay.js", SCRIPT, REVALIDATE;
+    "/dashboard/relay/activity.js" = "relay/activity.js", SCRIPT, REVALIDATE;
+    "/dashboard/relay/call.js" = "relay/call.js", SCRIPT, REVALIDATE;
+    "/dashboard/relay/diagnosis.js" = "relay/diagnosis.js", SCRIPT, REVALIDATE;
+    "/dashboard/relay/endpoints.js" = "relay/endpoints.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/rooms.js" = "pages/rooms.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/rules.js" = "pages/rules.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/servers.js" = "pages/servers.js", SCRIPT, REVALIDATE;

@@ -35,11 +35,18 @@ impl Automatic {
     }
 
     pub(crate) fn certificate(&self, name: &str) -> Option<Arc<CertifiedKey>> {
-        self.issued.read().get(&name.parse().ok()?).cloned()
+        self.issued.read().get(&HostName::parse_or_ip(name).ok()?).cloned()
+    }
+
+    /// Returns the certificate for one of this machine's IP addresses. Clients never send an
+    /// address as the server name, so only one such certificate can be served.
+    pub(super) fn ip_certificate(&self) -> Option<Arc<CertifiedKey>> {
+        let names = self.names.read();
+        names.iter().filter(|name| name.ip().is_some()).find_map(|name| self.certificate(name.as_str()))
     }
 
     /// Returns the best name that has a certificate.
-    pub(super) fn name(&self) -> Option<HostName> {
+    pub(crate) fn name(&self) -> Option<HostName> {
         self.names.read().iter().find(|name| self.issued.read().contains_key(name)).cloned()
     }
 

@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
-use meetpoint_acme::HostName;
+use meetpoint_acme::{HostName, Issuer};
 use meetpoint_io::tls::Validity;
 use meetpoint_proto::seed::Host;
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
+use serde::{Deserialize, Serialize};
 
 use crate::types::warning::CertificateWarning;
 use crate::util::clock::UnixMs;
@@ -20,6 +21,22 @@ const NOTICE_DIVISOR: u64 = 4;
 
 /// The object identifier id-ad-caIssuers in DER (RFC 5280, section 4.2.2.1).
 const CA_ISSUERS: [u8; 10] = [0x06, 0x08, 0x2B, 0x06, 0x01, 0x05, 0x05, 0x07, 0x30, 0x02];
+
+/// What an operator needs to know about a certificate.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct CertificateSummary {
+    pub(crate) issuer: String,
+    pub(crate) is_self_signed: bool,
+    pub(crate) not_after_s: u64,
+}
+
+impl CertificateSummary {
+    pub(super) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+        let Issuer { name, is_subject } = Issuer::of(certificate)?;
+        let not_after_s = Validity::of(certificate)?.not_after_s;
+        Some(Self { issuer: name, is_self_signed: is_subject, not_after_s })
+    }
+}
 
 /// The warning at this time, if the certificate is not valid or expires soon.
 pub(super) fn warning(validity: Validity, now: UnixMs) -> Option<CertificateWarning> {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use meetpoint_acme::HostName;
 use meetpoint_broker::{RelayAccess, Site};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -180,7 +181,8 @@ impl Member {
                 location.filter(|_| report.cluster.is_none())
             {
                 report.region = region;
-                report.acme_names = acme_names;
+                report.acme_names =
+                    acme_names.iter().filter_map(|name| HostName::parse_or_ip(name).ok()).collect();
                 report.site = Site { stun, relay: RelayAccess { ips, tcp, tls } };
             }
         });

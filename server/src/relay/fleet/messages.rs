@@ -6,15 +6,18 @@ use std::net::{IpAddr, SocketAddr};
 
 use data_encoding::HEXLOWER;
 use meetpoint_acme::HostName;
+use meetpoint_proto::seed::Host;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_relay::AllocationSnapshot;
 use meetpoint_turn::Transport;
 use serde::{Deserialize, Serialize};
 
+use crate::net::identity::CertificateSummary;
+
 /// The start of a path that carries a request to another server. A server of an earlier release answers 404.
 const PATH_PREFIX: &str = "/fleet/";
 /// The bytes of the items in one message. A frame of a seed's link has at most 64 KiB.
-const MAX_PART_BYTES: usize = 48 * 1024;
+pub(super) const MAX_PART_BYTES: usize = 48 * 1024;
 /// The characters of a user's pseudonym.
 pub(super) const PSEUDONYM_LEN: usize = 16;
 
@@ -28,6 +31,8 @@ pub(crate) enum Request {
     Sessions { after: Option<u64>, limit: u32 },
     /// The answer says whether the session existed.
     End { number: u64 },
+    /// The response is a list of [`ReasonReport`]s.
+    Refusals,
     /// For seeds. The answer is a [`Part`] of the bytes by user that are not reported yet.
     Usage,
     /// For seeds: changes since the start of the link. They take effect with the last part, and the answer is `true`.
@@ -84,8 +89,8 @@ pub(super) struct Status {
     /// Only a server's counts.
     pub(super) location: Option<Location>,
     pub(super) web: WebAccess,
-    /// The names for which the leader should obtain certificates. Ignored for seeds.
-    pub(super) acme_names: Vec<HostName>,
+    /// The names and IP addresses for which the leader should obtain certificates. Ignored for seeds.
+    pub(super) acme_names: Vec<String>,
 }
 
 /// How WebRTC clients reach a relay, in addition to the addresses that nodes use.
@@ -94,6 +99,16 @@ pub(super) struct Status {
 pub(crate) struct WebAccess {
     /// A host name of the relay that its certificate covers.
     pub(crate) name: Option<HostName>,
+    /// An IP address of the relay that its automatic certificate covers.
+    pub(crate) certified_ip: Option<IpAddr>,
+    /// The certificate that clients receive.
+    pub(crate) certificate: Option<CertificateSummary>,
+    /// The first and last UDP port of relayed addresses.
+    pub(crate) relay_ports: Option<(u16, u16)>,
+    /// Whether all allocations share those ports.
+    pub(crate) shares_ports: bool,
+    /// The TCP ports that clients are known to be unable to reach.
+    pub(crate) closed: Vec<ClosedPort>,
     /// An additional port for TURN over TCP. Ignored for seeds.
     pub(crate) tcp: Option<u16>,
     /// An additional port for TURN over TLS.
@@ -101,6 +116,31 @@ pub(crate) struct WebAccess {
     /// Whether TURN over UDP is disabled.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) no_udp: bool,
+}
+
+impl WebAccess {
+    /// Returns the host for `turns:` URLs, if the relay's certificate covers one.
+    pub(crate) fn certified_host(&self) -> Option<Host> {
+        let name = self.name.as_ref().map(|name| Host::Dns(name.to_string()));
+        name.or(self.certified_ip.map(Host::Ip))
+    }
+}
+
+/// A TCP port that is not advertised.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct ClosedPort {
+    pub(crate) port: u16,
+    pub(crate) reason: ClosedReason,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ClosedReason {
+    Loopback,
+    ProxyDown,
+    HttpDisabled,
+    #[serde(other)]
+    Unknown,
 }
 
 /// A server's region and addresses.

@@ -5,7 +5,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use meetpoint_acme::HostName;
 use meetpoint_broker::RelayAccess;
@@ -17,6 +17,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::messages::{Location, PSEUDONYM_LEN, Part, Request, Session, Status, WebAccess};
+use super::{refusals, web_access};
 use crate::config::ServeConfig;
 use crate::net::addresses::AddressWatch;
 use crate::net::identity::Identity;
@@ -43,9 +44,8 @@ pub(crate) struct Responder {
     identity: Arc<Identity>,
     own_names: Vec<HostName>,
     acme_names: Vec<HostName>,
-    web_tcp: Option<u16>,
-    web_tls: Option<u16>,
-    no_udp: bool,
+    /// The part of [`Self::web_access`] that only depends on the configuration.
+    web: WebAccess,
 }
 
 /// Answers one link of a home server, about the allocations that were made with its credentials.
@@ -73,15 +73,19 @@ impl Responder {
             identity: Arc::clone(identity),
             own_names: config.own_names(),
             acme_names: config.acme_names(),
-            web_tcp: config.web_port_for_tcp(!listen_addrs.tcp.is_empty()),
-            web_tls: config.web_port_for_tls(!listen_addrs.tls.is_empty()),
-            no_udp: !config.allows_turn_over_udp(),
+            web: web_access::configured(config, listen_addrs),
         }
     }
 
     pub(crate) fn web_access(&self) -> WebAccess {
-        let name = self.own_names.iter().find(|name| self.identity.is_certified(name)).cloned();
-        WebAccess { name, tcp: self.web_tcp, tls: self.web_tls, no_udp: self.no_udp }
+        let certified = self.own_names.iter().find(|name| self.identity.is_certified(name));
+
+        let mut web = self.web.clone();
+        web.certified_ip = certified.and_then(HostName::ip);
+        web.name = certified.filter(|name| name.ip().is_none()).cloned();
+        web.certificate = self.identity.summary(certified);
+        web.closed.extend(web_access::closed_now(&self.web, &self.listen_addrs, &self.addresses));
+        web
     }
 
     pub(crate) fn for_guest(&self, guest: SecretId) -> GuestResponder {
@@ -92,9 +96,7 @@ impl Responder {
     pub(crate) async fn answer(&self, request: Request) -> Value {
         match request {
             Request::Status => json!(self.status().await),
-            Request::Sessions { after, limit } => json!(self.sessions(after, limit).await),
-            Request::End { number } => json!(self.relay.end(number).await),
-            Request::Usage | Request::Restrict { .. } | Request::Unknown => Value::Null,
+            request => respond(&self.relay, request).await,
         }
     }
 
@@ -110,7 +112,7 @@ impl Responder {
             location,
             max_allocations: self.initial_limit,
             web: self.web_access(),
-            acme_names: self.acme_names.clone(),
+            acme_names: self.acme_names.iter().map(HostName::to_string).collect(),
             ..Status::default()
         }
     }
@@ -136,15 +138,40 @@ impl Responder {
             ..self.description()
         })
     }
+}
 
-    async fn sessions(&self, after: Option<u64>, limit: u32) -> Option<Part<Session>> {
-        let limit = limit.min(MAX_LIMIT) as usize;
-        let allocations = self.relay.allocations(after, limit + 1).await?;
-        let mut items: Vec<Session> = allocations.into_iter().map(Session::from).collect();
-        let has_more = items.len() > limit;
-        items.truncate(limit);
-        Some(Part { items, has_more })
+/// Responds on behalf of the member relay, which is `None` until a node needs it.
+pub(crate) async fn respond_for_member_relay(relay: Option<RelayHandle>, request: Request) -> Value {
+    match (relay, request) {
+        (Some(relay), Request::Status) => {
+            let relayed_bytes = relay.load().await.map_or(0, |load| load.relayed_bytes);
+            json!(Status { relayed_bytes, ..Status::default() })
+        }
+        (Some(relay), request) => respond(&relay, request).await,
+        (None, Request::Sessions { .. }) => json!(Part::<Session>::take(&mut Vec::new())),
+        (None, Request::Refusals) => json!([]),
+        (None, _) => Value::Null,
     }
+}
+
+/// Handles the requests that are the same for every kind of relay.
+async fn respond(relay: &RelayHandle, request: Request) -> Value {
+    match request {
+        Request::Sessions { after, limit } => json!(sessions(relay, after, limit).await),
+        Request::End { number } => json!(relay.end(number).await),
+        Request::Refusals => json!(relay.refusals().await.map(|all| refusals::report(Instant::now(), &all))),
+        Request::Status | Request::Usage | Request::Restrict { .. } | Request::Unknown => Value::Null,
+    }
+}
+
+async fn sessions(relay: &RelayHandle, after: Option<u64>, limit: u32) -> Option<Part<Session>> {
+    let limit = limit.min(MAX_LIMIT) as usize;
+    let allocations = relay.allocations(after, limit + 1).await?;
+
+    let mut items: Vec<Session> = allocations.into_iter().map(Session::from).collect();
+    let has_more = items.len() > limit;
+    items.truncate(limit);
+    Some(Part { items, has_more })
 }
 
 impl GuestResponder {
@@ -152,7 +179,9 @@ impl GuestResponder {
     pub(crate) async fn answer(&mut self, request: Request) -> Value {
         match request {
             Request::Sessions { after, limit } => {
-                let Some(mut page) = self.responder.sessions(after, limit).await else { return Value::Null };
+                let Some(mut page) = sessions(&self.responder.relay, after, limit).await else {
+                    return Value::Null;
+                };
                 let mut part = Part::take(&mut page.items);
                 part.has_more |= page.has_more;
                 json!(part)

@@ -20,7 +20,7 @@ use crate::util::page::Page;
 /// How long an operator's request waits for a relay.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Shown for a user that a seed has made up. No user has a space.
-const UNKNOWN_USER: &str = "unknown user";
+pub(super) const UNKNOWN_USER: &str = "unknown user";
 
 /// A session with its relay.
 pub(crate) struct Listed {
@@ -92,7 +92,7 @@ impl Fleet {
 }
 
 impl Relay {
-    async fn ask_in_time<T: DeserializeOwned>(&self, request: Request) -> Result<T, Missing> {
+    pub(super) async fn ask_in_time<T: DeserializeOwned>(&self, request: Request) -> Result<T, Missing> {
         let missing = |fault| Missing { relay: self.name.clone(), fault };
         let is_responsive = self.report.lock().is_responsive;
         if !is_responsive {

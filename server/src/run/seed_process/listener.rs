@@ -255,6 +255,7 @@ fn destination(mut record: &[u8], identity: &Identity) -> Option<Destination> {
         [] if hello.server_name().is_some_and(|name| automatic.certificate(name).is_some()) => {
             Destination::Relay
         }
+        [] if hello.server_name().is_none() && automatic.name().is_some() => Destination::Relay,
         _ => Destination::Home,
     })
 }

@@ -108,7 +108,7 @@ fn warnings(
     let mut warnings = Vec::new();
     warnings.extend(sockets.listen_addrs.missing.iter().cloned());
     let is_public = effective == EffectiveNetwork::Public;
-    if !is_public && config.development_key.is_none() {
+    if !is_public && config.development_key.is_none() && !config.may_be_turn_only() {
         warnings.push(Warning::PrivateOnly { no_seed: config.seeds.is_empty() });
     }
     if config.open_join {

@@ -61,6 +61,7 @@ pub(super) fn connect(
         limits: config.stun_limits,
         identity: Arc::clone(&keys.identity),
         http: keys.seed_identity.http,
+        turn_keys: linker.service.cache().relay_keys(),
         tasks: tasks.work.clone(),
         shutdown: tasks.soft.clone(),
     });

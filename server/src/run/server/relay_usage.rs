@@ -55,7 +55,9 @@ pub(super) async fn finish(app: &App) {
 }
 
 async fn collect_own(app: &App) {
-    store(app, app.stun.machines.take_usage().await).await;
+    for relay in app.local_relays() {
+        store(app, relay.take_usage().await).await;
+    }
 }
 
 /// A server that can't be reached keeps its sums. One of an earlier release has none.

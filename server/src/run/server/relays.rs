@@ -12,7 +12,10 @@ use tokio::time::sleep;
 
 use crate::http::App;
 use crate::http::state::raft_group::Servers;
-use crate::relay::fleet::{Fleet, Member, REPORT_INTERVAL, RelayName, Request, Responder};
+use crate::relay::fleet::{
+    Fleet, Member, REPORT_INTERVAL, RelayName, Request, Responder, respond_for_member_relay,
+};
+use crate::seeds::sites::Sites;
 
 /// How often the list of servers is read.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(250);
@@ -21,6 +24,8 @@ const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct ServerRelays {
     fleet: Fleet,
     own: Member,
+    members: Member,
+    sites: Arc<Sites>,
     responder: Responder,
     servers: Option<Arc<dyn Servers>>,
 }
@@ -31,12 +36,19 @@ impl ServerRelays {
         let responder = app.links.homes.responder.clone();
         let servers = app.raft_group.servers.clone();
         let own = fleet.join_own(servers.as_ref().map(|servers| servers.own()), &responder);
-        Self { fleet, own, responder, servers }
+        let members = fleet.join(RelayName::of_members(), None, None);
+        let sites = Arc::clone(&app.links.linker.sites);
+        Self { fleet, own, members, sites, responder, servers }
     }
 
     /// Never returns.
     pub(super) async fn run(self) {
-        tokio::join!(self.own.run(|request| self.responder.answer(request).map(Some)), self.follow_others());
+        let member_relay = &self.sites.member_relay;
+        tokio::join!(
+            self.own.run(|request| self.responder.answer(request).map(Some)),
+            self.members.run(|request| respond_for_member_relay(member_relay.handle(), request).map(Some)),
+            self.follow_others()
+        );
     }
 
     async fn follow_others(&self) {

@@ -11,6 +11,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 use super::instruments::Labels;
+use crate::types::refusal_causes::CAUSES;
 
 /// Registers a family of counters. Numbers with the same labels are added up.
 fn counters<const N: usize>(
@@ -69,6 +70,8 @@ pub(super) fn register(registry: &mut Registry, machines: &[ShardState]) {
     counters(registry, "relay_quota_refusals", help, relays().flat_map(refused));
     let help = "STUN and TURN requests with invalid credentials, by reason (excludes requests from nodes)";
     counters(registry, "relay_failed_logins", help, all().flat_map(failed_logins));
+    let help = "Requests and packets that the relay rejected, by reason";
+    counters(registry, "relay_refusals", help, machines.iter().flat_map(refusals));
     let ended: u64 = relays().map(|relay| relay.ended).sum();
     counters(
         registry,
@@ -193,6 +196,13 @@ fn failed_logins(all: &Counters) -> [(Labels<1>, u64); 4] {
         ("password", failed.password),
     ]
     .map(|(reason, count)| ([("reason", reason)], count))
+}
+
+fn refusals(shard: &ShardState) -> impl Iterator<Item = (Labels<1>, u64)> {
+    CAUSES.iter().map(|cause| {
+        let count = shard.refusals.0.get(&cause.reason).map_or(0, |history| history.count);
+        ([("reason", cause.code)], count)
+    })
 }
 
 fn refused(relay: &RelayCounters) -> [(Labels<1>, u64); 11] {

@@ -28,7 +28,8 @@ impl Instruments {
 }
 
 fn text(format: Format, metrics: &Metrics) -> String {
-    let machines = vec![ShardState { counters: Default::default(), allocations: 2, last_refusal: None }; 2];
+    let machines =
+        vec![ShardState { counters: Default::default(), allocations: 2, refusals: Default::default() }; 2];
     let mut of_addons = registry();
     crate::addons::logs::metrics::register(&mut of_addons, &meetpoint_logs::Metrics::default());
     let snapshot = Snapshot {

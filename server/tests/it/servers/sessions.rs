@@ -1,6 +1,7 @@
 //! The leader lists and ends the allocations of all servers.
 
 use hyper::Method;
+use meetpoint_turn::message::CREATE_PERMISSION;
 use serde_json::{Value, json};
 
 use super::*;
@@ -40,6 +41,14 @@ async fn sessions_are_paged_and_ended_at_all_servers() {
         clients.push(client);
     }
     both_have(2).await;
+
+    for client in &mut clients {
+        assert_eq!(client.code(CREATE_PERMISSION, &[], "10.0.0.5:7000".parse().ok()).await, Some(403));
+    }
+    let has_all = |reply: &Reply| reply.json()["totals"]["private_peer"] == 4;
+    until(second.http, "/v1/relay/refusals", token.trim(), has_all).await;
+    let has_both = |reply: &Reply| reply.json()["items"][1]["certificate"]["self_signed"] == true;
+    until(second.http, "/v1/relay/endpoints", token.trim(), has_both).await;
 
     let mut sessions: Vec<Value> = Vec::new();
     let mut next = Some(format!("{SESSIONS}?limit=1"));

@@ -16,6 +16,7 @@ use crate::auth::Credential;
 use crate::holder::Holder;
 use crate::io::Output;
 use crate::message::{ALLOCATE, Class, Message};
+use crate::refusals::RefusalReason;
 use crate::relay::allocation::{Allocation, NewAllocation};
 use crate::relay::mobility::MobilitySecret;
 use crate::relay::opening::{Opening, WantedPorts};
@@ -25,7 +26,7 @@ use crate::relay::request::{Outcome, read_family, read_lifetime};
 use crate::relay::shard_messages::{Message as ToShard, ShardMessage};
 use crate::relay::slab::Key;
 use crate::relay::table::AllocationTable;
-use crate::relay::{DEFAULT_LIFETIME, Family, MAX_LIFETIME, Quota, QuotaRefusal, RelayId};
+use crate::relay::{DEFAULT_LIFETIME, Family, MAX_LIFETIME, Quota, RelayId};
 use crate::response::{Request, TurnError, protect};
 use crate::server::StunServer;
 use crate::shared::ShardId;
@@ -50,7 +51,7 @@ impl StunServer {
     pub(crate) fn handle_relay_failed(&mut self, now: Instant, id: RelayId, is_port_taken: bool) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(allocation) = relay.failed(now, id, is_port_taken, &mut self.random) {
-            self.reject_out_of_ports(&allocation);
+            self.reject_out_of_ports(now, &allocation);
         }
     }
 
@@ -59,7 +60,7 @@ impl StunServer {
     pub(crate) fn handle_out_of_descriptors(&mut self, now: Instant, id: RelayId) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(allocation) = relay.out_of_descriptors(now, id) {
-            self.reject_out_of_ports(&allocation);
+            self.reject_out_of_ports(now, &allocation);
         }
     }
 
@@ -67,20 +68,17 @@ impl StunServer {
     pub(crate) fn open_sockets(&mut self, now: Instant, key: Key) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(allocation) = relay.try_again(now, key, &mut self.random) {
-            self.reject_out_of_ports(&allocation);
+            self.reject_out_of_ports(now, &allocation);
         }
     }
 
     /// Rejects a pending Allocate request because no port is available.
-    fn reject_out_of_ports(&mut self, allocation: &Allocation) {
-        self.record_quota_refusal(Quota::Ports, allocation.credential.user(), allocation.tuple.client);
-        self.reject_allocate(allocation, Quota::Ports.error());
-    }
+    fn reject_out_of_ports(&mut self, now: Instant, allocation: &Allocation) {
+        let requester = allocation.credential.requester(allocation.tuple.client);
+        self.refusals.record(now, RefusalReason::Quota(Quota::Ports), requester, None);
+        self.counters.relay.refused.count(Quota::Ports);
 
-    /// Counts a request that exceeded a quota and records its user and source address.
-    pub(super) fn record_quota_refusal(&mut self, quota: Quota, user: &str, source: SocketAddr) {
-        self.counters.relay.refused.count(quota);
-        self.last_refusal = Some(QuotaRefusal { quota, user: user.to_owned(), source });
+        self.reject_allocate(allocation, Quota::Ports.error());
     }
 
     /// Sends the deferred success response to an Allocate request.

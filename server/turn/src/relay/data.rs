@@ -21,6 +21,7 @@ use crate::counters::RelayCounters;
 use crate::five_tuple::FiveTuple;
 use crate::holder::Holder;
 use crate::message::{Class, DATA, HEADER_LEN, MAGIC_COOKIE, Message, message_type};
+use crate::refusals::RefusalReason;
 use crate::relay::offload::Sample;
 use crate::relay::peers::Peer;
 use crate::relay::shared_ports::{Route, RouteError};
@@ -65,6 +66,7 @@ impl AllocationTable {
         let is_still_valid =
             self.rules.is_relayed(allocation.holder, peer) || !self.rules.is_relay_ip(peer.ip());
         if !is_still_valid && self.rules.judge(allocation.holder, peer) == Peer::Forbidden {
+            self.record_forbidden(now, key, peer);
             return drop_packet(&mut counters.dropped.forbidden);
         }
 
@@ -115,6 +117,7 @@ impl AllocationTable {
         // A permission covers every port of an IP address, but some of this host's ports are
         // forbidden.
         if self.rules.is_here(peer.ip()) && self.rules.judge(allocation.holder, peer) == Peer::Forbidden {
+            self.record_forbidden(now, key, peer);
             return drop_packet(&mut counters.dropped.forbidden);
         }
 
@@ -141,6 +144,7 @@ impl AllocationTable {
         };
         if let Err(exceeded) = allocation.take(&mut self.meters, now_ns, payload.len()) {
             self.notify_rate_limited(now_ns, key, peer, exceeded);
+            self.record_drop(now, key, exceeded.into(), peer);
             return drop_packet(counters.dropped.by_rate(exceeded));
         }
 
@@ -162,6 +166,7 @@ impl AllocationTable {
             Err(error) => {
                 if let RouteError::Limit(quota) = error {
                     counters.refused.count(quota);
+                    self.record_drop(now, key, RefusalReason::Quota(quota), peer);
                     self.report_unreachable(now, from, peer, counters);
                 }
                 return drop_packet(&mut counters.dropped.no_route);
@@ -175,6 +180,21 @@ impl AllocationTable {
         }
         let from = self.ports.get(from)?.lease.seen();
         self.dispatch(now, (from, holder), to, payload, counters)
+    }
+
+    /// Records a packet to a forbidden peer, unless that may be a client that has just hung up.
+    #[cold]
+    fn record_forbidden(&mut self, now: Instant, key: Key, peer: SocketAddr) {
+        if !self.rules.may_have_been_relayed(peer) {
+            self.record_drop(now, key, RefusalReason::Peer(self.rules.restriction(peer)), peer);
+        }
+    }
+
+    /// Records that a packet between an allocation's client and `peer` was dropped.
+    #[cold]
+    fn record_drop(&mut self, now: Instant, key: Key, reason: RefusalReason, peer: SocketAddr) {
+        let Some(allocation) = self.slab.get(key) else { return };
+        self.drops.record(now, reason, allocation.credential.requester(allocation.tuple.client), Some(peer));
     }
 
     /// Returns the next hop of a packet from the relay port `from`.
@@ -305,6 +325,7 @@ impl AllocationTable {
         }
         if let Err(exceeded) = allocation.take(&mut self.meters, now_ns, payload.len()) {
             self.notify_rate_limited(now_ns, key, peer, exceeded);
+            self.record_drop(now, key, exceeded.into(), peer);
             return drop_packet(counters.dropped.by_rate(exceeded));
         }
 

@@ -39,6 +39,7 @@ use crate::five_tuple::FiveTuple;
 use crate::io::Output;
 use crate::message::{Class, Message, REFRESH, TransactionId};
 use crate::nonce::Origin;
+use crate::refusals::RefusalReason;
 use crate::relay::allocation::Allocation;
 use crate::relay::port_pool::PortLease;
 use crate::relay::ports::Port;
@@ -152,11 +153,9 @@ impl StunServer {
         let shard = follow.by;
         if let Err((follow, denial)) = relay.hand_over_allocation(now, follow) {
             if let Denial::Quota(quota) = denial {
-                self.record_quota_refusal(
-                    quota,
-                    follow.refresher.credential.user(),
-                    follow.bearer.tuple.client,
-                );
+                let requester = follow.refresher.credential.requester(follow.bearer.tuple.client);
+                self.refusals.record(now, RefusalReason::Quota(quota), requester, None);
+                self.counters.relay.refused.count(quota);
             }
             self.push(Output::ToShard { shard, message: ShardMessage(ToShard::Stayed { follow, denial }) });
         }
@@ -173,6 +172,7 @@ impl StunServer {
         let (code, key) = match denial {
             Denial::Expired => (Refusal::Unauthenticated.code(), None),
             Denial::Error(error) => (error.code(), Some(follow.refresher.credential.key())),
+            Denial::Peer(..) => (TurnError::Forbidden.code(), Some(follow.refresher.credential.key())),
             Denial::Quota(quota) => (quota.error().code(), Some(follow.refresher.credential.key())),
         };
         writer.error_code(code);

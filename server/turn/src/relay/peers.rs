@@ -18,6 +18,7 @@ use meetpoint_proto::addr::{self, AddressClass};
 
 use crate::holder::Holder;
 use crate::listeners::Listeners;
+use crate::refusals::PeerRestriction;
 use crate::relay::port_pool::PortPool;
 use crate::relay::{Addresses, Cidr, Family, RelayConfig, RelayIp};
 
@@ -136,6 +137,25 @@ impl PeerRules {
         } else {
             Peer::Forbidden
         }
+    }
+
+    /// Returns the rule that applies to a peer that is [forbidden](Peer::Forbidden).
+    pub(crate) fn restriction(&self, peer: SocketAddr) -> PeerRestriction {
+        let ip = addr::canonical(peer.ip());
+        if self.is_denied(ip) {
+            PeerRestriction::Denied
+        } else if self.is_own_listener(ip, peer.port()) {
+            PeerRestriction::Listener
+        } else if self.is_here(ip) {
+            PeerRestriction::ThisHost
+        } else {
+            PeerRestriction::Private
+        }
+    }
+
+    /// Returns `true` if an allocation may have had this address.
+    pub(crate) fn may_have_been_relayed(&self, peer: SocketAddr) -> bool {
+        self.is_relay_ip(peer.ip()) && self.ports.includes(Family::of(peer.ip()), peer.port())
     }
 
     /// True if some port of this IP address may be a peer.

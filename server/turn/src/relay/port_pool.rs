@@ -145,6 +145,11 @@ impl PortPool {
         shard.is_some_and(|shard| shard != NO_SHARD)
     }
 
+    /// Returns `true` if the port is in the range of relayed addresses.
+    pub(crate) fn includes(&self, family: Family, port: u16) -> bool {
+        self.family(family).and_then(|ports| ports.shard(port)).is_some()
+    }
+
     /// The index of a relayed address among its family's ports.
     #[inline]
     pub(crate) fn index(&self, relayed: SocketAddr) -> Option<usize> {

@@ -17,6 +17,7 @@ use siphasher::sip::SipHasher13;
 use meetpoint_proto::explain::RelayLimit;
 
 use crate::holder::Holder;
+use crate::refusals::PeerRestriction;
 use crate::relay::hash::{self, source_hash, user_hash};
 use crate::relay::rate::{Account, Meters, Prepaid};
 use crate::relay::{MAX_ALLOCATIONS, RelayLimits};
@@ -29,7 +30,7 @@ const NODE_PEERS_FACTOR: u16 = 512;
 const RESERVE_DIVISOR: u32 = 4;
 
 /// A quota that is used up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Quota {
     /// Allocations of the user.
     User,
@@ -73,17 +74,6 @@ impl Quota {
     }
 }
 
-/// The last request that was refused because of a quota.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct QuotaRefusal {
-    /// The quota that was used up.
-    pub quota: Quota,
-    /// The request's user, or its username if that names no user.
-    pub user: String,
-    /// The source of the request.
-    pub source: SocketAddr,
-}
-
 /// Why a request is not granted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Denial {
@@ -91,6 +81,8 @@ pub(crate) enum Denial {
     Error(TurnError),
     /// A quota is used up.
     Quota(Quota),
+    /// The peer is not allowed.
+    Peer(SocketAddr, PeerRestriction),
     /// The credentials have expired, and cannot be used for this allocation any more.
     Expired,
 }

@@ -14,6 +14,7 @@ use crate::attr;
 use crate::auth::{Credential, Login, LoginFault, Refusal};
 use crate::io::Output;
 use crate::message::{ALLOCATE, CHANNEL_BIND, CREATE_PERMISSION, Class, Message, REFRESH, TransactionId};
+use crate::refusals::RefusalReason;
 use crate::relay::allocation::Allocation;
 use crate::relay::mobility::{Follow, TicketLocation};
 use crate::relay::peers::Peer;
@@ -37,6 +38,12 @@ const MAX_PEERS: usize = 128;
 /// True for the methods that the relay has.
 pub(crate) const fn is_turn_request(method: u16) -> bool {
     matches!(method, ALLOCATE | REFRESH | CREATE_PERMISSION | CHANNEL_BIND)
+}
+
+/// The port in CreatePermission has no meaning (RFC 8656, section 10.1). Clients that do not know
+/// the peer's port send 0, 1 or the discard port, 9.
+const fn has_placeholder_port(peer: SocketAddr) -> bool {
+    peer.port() <= 9
 }
 
 /// How an accepted request is answered.
@@ -63,6 +70,7 @@ impl StunServer {
     pub(crate) fn reject_without_relay(&mut self, request: &Request<'_>) {
         if self.take_source(request, request.payer_without_nonce()) {
             self.counters.relay.refused.count(Quota::Disabled);
+            self.refusals.record(request.now, RefusalReason::Quota(Quota::Disabled), request.sender(), None);
             self.fail(request, None, Failure::Turn(Quota::Disabled.error()));
         }
     }
@@ -74,7 +82,7 @@ impl StunServer {
         let unix_s = self.unix_s(request.now).unwrap_or_default();
         let of_guest = self.guests.refusal(&credential, unix_s);
         if let Some(error) = self.restrictions.refusal(&credential, unix_s).or(of_guest) {
-            return self.fail(request, Some(&login), Failure::Turn(error));
+            return self.deny(request, &login, error.into());
         }
         let Some(relay) = &mut self.relay else { return };
         let message = &request.message;
@@ -87,6 +95,8 @@ impl StunServer {
         let is_known = |kind| attr::is_known_in_turn(kind, supports_dont_fragment);
         let unknown = unknown_attributes(message, is_known, &mut list);
         if !unknown.is_empty() {
+            let requester = credential.requester(request.source);
+            self.refusals.record(request.now, RefusalReason::InvalidRequest, requester, None);
             return self.fail(request, Some(&login), Failure::UnknownAttributes(unknown));
         }
         let counters = &mut self.counters.relay;
@@ -120,16 +130,23 @@ impl StunServer {
     }
 
     fn deny(&mut self, request: &Request<'_>, login: &Login<'_>, denial: Denial) {
-        match denial {
+        let peer = request.message.attribute(attr::XOR_PEER_ADDRESS);
+        let peer = peer.and_then(|value| read_xor_address(value, request.message.transaction_id()));
+
+        let (reason, peer, error) = match denial {
             Denial::Expired => {
-                self.fail(request, None, Failure::Refused(Refusal::BadLogin(LoginFault::Expired)));
+                return self.fail(request, None, Failure::Refused(Refusal::BadLogin(LoginFault::Expired)));
             }
-            Denial::Error(error) => self.fail(request, Some(login), Failure::Turn(error)),
+            Denial::Error(error) => (error.into(), peer, error),
+            Denial::Peer(peer, rule) => (RefusalReason::Peer(rule), Some(peer), TurnError::Forbidden),
             Denial::Quota(quota) => {
-                self.record_quota_refusal(quota, login.credential().user(), request.tuple.client);
-                self.fail(request, Some(login), Failure::Turn(quota.error()));
+                self.counters.relay.refused.count(quota);
+                (RefusalReason::Quota(quota), peer, quota.error())
             }
-        }
+        };
+
+        self.refusals.record(request.now, reason, login.credential().requester(request.source), peer);
+        self.fail(request, Some(login), Failure::Turn(error));
     }
 }
 
@@ -272,12 +289,12 @@ impl AllocationTable {
     /// matters only where some ports are allowed and others are not, which is at this machine. There a permission is refused
     /// if the client names a port that it can't send to, and has none for the address yet: so it learns why nothing would
     /// arrive. A permission that exists is renewed whatever the port.
-    fn permitted(&self, now: Instant, key: Key, peer: SocketAddr) -> Result<IpAddr, TurnError> {
+    fn permitted(&self, now: Instant, key: Key, peer: SocketAddr) -> Result<IpAddr, Denial> {
         let allocation = self.with_family(key, peer)?;
         let ip = peer.ip();
         let is_allowed = self.rules.judge(allocation.holder, peer) != Peer::Forbidden
-            || (self.rules.has_peers(ip) && (peer.port() == 0 || allocation.permits(now, ip)));
-        if is_allowed { Ok(ip) } else { Err(TurnError::Forbidden) }
+            || (self.rules.has_peers(ip) && (has_placeholder_port(peer) || allocation.permits(now, ip)));
+        if is_allowed { Ok(ip) } else { Err(Denial::Peer(peer, self.rules.restriction(peer))) }
     }
 
     /// ChannelBind (RFC 8656, section 12.2), which also installs a permission.
@@ -296,7 +313,7 @@ impl AllocationTable {
             return Err(TurnError::BadRequest.into());
         }
         if self.rules.judge(holder, peer) == Peer::Forbidden {
-            return Err(TurnError::Forbidden.into());
+            return Err(Denial::Peer(peer, self.rules.restriction(peer)));
         }
         if let Some(deadline) = self.request_route(request.now, key, peer)? {
             return Ok(Outcome::Postponed(deadline));
@@ -321,7 +338,7 @@ impl AllocationTable {
         let allocation = self.with_family(key, peer)?;
         let port = allocation.sockets[Family::of(peer.ip()).index()].and_then(|id| self.ports.get(id));
         let Some(tenancy) = port.and_then(|port| port.lease.tenancy.as_ref()) else { return Ok(None) };
-        if peer.port() == 0 {
+        if has_placeholder_port(peer) {
             return Ok(None);
         }
 

@@ -14,6 +14,7 @@ use crate::auth::Credential;
 use crate::five_tuple::FiveTuple;
 use crate::io::Output;
 use crate::listeners::ListenerInfo;
+use crate::refusals::RefusalRecorder;
 use crate::relay::allocation::Allocation;
 use crate::relay::eviction::IdleAllocations;
 use crate::relay::hash::{self, ClientHasher};
@@ -98,6 +99,8 @@ pub(crate) struct AllocationTable {
     /// Number of the last indication, from which its transaction id is made. Indications get no response, so their ids only
     /// have to differ.
     pub(super) indications: u64,
+    /// The packets that were dropped because of a peer rule or a limit.
+    pub(crate) drops: RefusalRecorder,
     /// The allocations' keys, hashed by 5-tuple. The 5-tuples themselves are stored only in the allocations.
     by_client: HashTable<Key>,
     hasher: ClientHasher,
@@ -131,6 +134,7 @@ impl AllocationTable {
             ledger: Ledger::default(),
             offloads: Offloads::new(config.max_offloads),
             indications: 0,
+            drops: RefusalRecorder::default(),
             by_client: HashTable::new(),
             hasher: shared.client_hasher(),
             timers: BTreeSet::new(),

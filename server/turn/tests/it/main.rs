@@ -19,6 +19,7 @@ mod mobility;
 mod offload;
 mod pairs;
 mod policy;
+mod refusals;
 mod relaying;
 mod reservation;
 mod shard_sequences;

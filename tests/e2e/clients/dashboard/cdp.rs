@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use data_encoding::BASE64;
-use meetpoint_lab::Process;
+use meetpoint_lab::{Host, Process};
 use meetpoint_test_support::poll::poll;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -41,8 +41,19 @@ pub(super) struct Page {
 
 impl Page {
     pub(super) fn open() -> Self {
+        Self::start(Command::new("chromium"), |port| TcpStream::connect(("127.0.0.1", port)))
+    }
+
+    /// Opens a browser on a host of the lab. It accepts any certificate for HTTPS, but not for TURN.
+    pub(super) fn open_on(host: &Host) -> Self {
+        let connect = |port| host.run_in(|| TcpStream::connect(("127.0.0.1", port))).expect("the host");
+        let mut page = Self::start(host.command("chromium"), connect);
+        page.call("Security.setIgnoreCertificateErrors", &json!({ "ignore": true }));
+        page
+    }
+
+    fn start(mut command: Command, connect: impl FnOnce(u16) -> std::io::Result<TcpStream>) -> Self {
         let profile = tempfile::tempdir().expect("a directory");
-        let mut command = Command::new("chromium");
         command.env("HOME", profile.path()).arg(format!("--user-data-dir={}", profile.path().display()));
         command.args([
             "--headless=new",
@@ -57,7 +68,7 @@ impl Page {
         command.args(["--disable-sync", "--hide-scrollbars", "--remote-debugging-port=0", "about:blank"]);
         let process = Process::spawn("chromium", &mut command).expect("it starts");
         let (port, path) = endpoint(profile.path());
-        let stream = TcpStream::connect(("127.0.0.1", port)).expect("the browser listens");
+        let stream = connect(port).expect("the browser listens");
         stream.set_read_timeout(Some(BROWSER_TIMEOUT)).expect("a timeout");
         let config = WebSocketConfig::default()
             .max_message_size(Some(MAX_MESSAGE_BYTES))

@@ -154,6 +154,7 @@ impl Cluster {
             ["clusters", "default", "lockouts"] => {
                 page(&[json!({ "owner": HOSTILE[0], "since_unix_ms": NOW_MS })])
             }
+            ["relay", list @ ("endpoints" | "refusals" | "usage" | "quotas")] => relay_list(list),
             ["relay", "sessions"] => {
                 json!({ "items": self.sessions, "missing": [{ "relay": "seed:second", "cluster": "default", "reason": "silent" }] })
             }
@@ -476,4 +477,26 @@ fn pass_on(stream: &mut TcpStream, real: SocketAddr, target: &str) -> io::Result
         format!("GET {target} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").as_bytes(),
     )?;
     io::copy(&mut server, stream).map(drop)
+}
+
+/// The lists on the Relay page, apart from the allocations.
+fn relay_list(name: &str) -> Value {
+    let item = match name {
+        "endpoints" => json!({
+            "relay": "server", "cluster": null, "ports": "49152-65535", "ports_setting": "--relay-ports",
+            "urls": ["stun:203.0.113.10:3478", "turn:203.0.113.10:3478?transport=udp", "turns:turn.example.org:443?transport=tcp"],
+            "withheld": [],
+            "certificate": { "issuer": HOSTILE[0], "self_signed": false, "matches_urls": true, "expires_unix_ms": NOW_MS + 5_000_000_000 },
+        }),
+        "refusals" => json!({
+            "reason": "denied_peer", "message": "peer rejected (403): its address is on the deny list",
+            "setting": "--relay-deny-peer", "relay": "server", "user": HOSTILE[1], "account": null,
+            "client": "20.0.0.7:40001", "peer": "10.0.0.5:10000", "count": 12, "last_unix_ms": NOW_MS - 120_000,
+        }),
+        "usage" => {
+            json!({ "day": "2027-01-01", "user": HOSTILE[0], "bytes_to_peer": 4_000_000, "bytes_to_client": 2_000_000 })
+        }
+        _ => json!({ "user": "*", "bytes_per_day": 5_000_000_000_u64 }),
+    };
+    json!({ "items": [item], "next": null, "totals": { "denied_peer": 12 }, "missing": [] })
 }

@@ -67,10 +67,11 @@ fn curves_and_menu_work_by_keyboard_on_a_phone() {
     let (server, _dir) = server();
     let mut page = open(serve(Cluster::of(14), server.http));
     page.emulate(PHONE, "dark");
-    sees(&mut page, "Nodes online 60 Joins per minute 4 Direct paths 90% Relay traffic 60.0 kB/s");
+    page.until("document.querySelector('figcaption b').innerText === document.querySelector('.figure dd').firstChild.data");
+    sees(&mut page, "Joins per minute 4 Direct paths 90% Relay traffic 60.0 kB/s");
     page.eval("document.querySelector('main select').focus(); 0");
     page.press("ArrowDown");
-    sees(&mut page, "Nodes online 144");
+    sees(&mut page, "Relay traffic 144 kB/s");
     check_card(&mut page, "History", "history-phone-dark");
     page.eval("document.querySelector('#menu').focus(); 0");
     page.press("Enter");

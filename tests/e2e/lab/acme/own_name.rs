@@ -176,6 +176,47 @@ fn certificate_is_validated_on_port_80_and_kept_across_restarts() {
 }
 
 #[test]
+fn a_server_without_a_name_gets_a_certificate_for_its_address() {
+    let test = "a_server_without_a_name_gets_a_certificate_for_its_address";
+    let Some(rig) = Rig::new(test, LONG_LIFETIME_S) else { return };
+    let ip = SERVER_ADDRS[0].to_string();
+    let endpoint = (ip.as_str(), SERVER_ADDRS[0], 443);
+
+    for (data, flags) in [("by-tls", ":443 --acme-http off"), ("by-http", ":443 --acme-http 0.0.0.0:80")] {
+        let mut server = rig.serve(rig.lab.server(), data, &format!("--acme --public {ip}{flags}"));
+        rig.certificate(endpoint);
+        let _client = rig.allocate(&server, endpoint);
+        succeeds(&mut rig.authority.curl(&rig.client, &format!("https://{ip}/healthz")));
+        rig.join(&ip, "pinned", &server.join_token());
+
+        let get = |path| server.operate(rig.lab.server(), "GET", path, "").1["items"][0].clone();
+        assert_eq!(get("/v1/relay/sessions")["transport"], "tls");
+        assert_has(&get("/v1/relay/endpoints")["certificate"].to_string(), &["Pebble Intermediate CA"]);
+        server.process.terminate().expect("it exits");
+    }
+}
+
+#[test]
+fn an_order_is_resumed_after_the_connection_to_the_authority_breaks() {
+    let test = "an_order_is_resumed_after_the_connection_to_the_authority_breaks";
+    let Some(rig) = Rig::new(test, LONG_LIFETIME_S) else { return };
+    let nft = |rules: &str| succeeds(rig.lab.server().command("nft").arg(rules));
+
+    // The authority becomes unreachable as soon as it connects to port 443 for the validation.
+    nft("add table ip cut; add set ip cut validators { type ipv4_addr; flags dynamic; }; \
+         add chain ip cut in { type filter hook input priority 0; }; \
+         add rule ip cut in tcp dport 443 add @validators { ip saddr }; \
+         add rule ip cut in tcp dport 14000 ip saddr @validators reject with tcp reset");
+    let server = rig.serve(rig.lab.server(), "data", &format!("{PUBLIC} --acme"));
+    server.process.expect_log("failed to order", ORDER_TIMEOUT).expect("a failure");
+    nft("delete table ip cut");
+
+    rig.certificate(OWN);
+    let log = server.process.output().to_string();
+    assert!(log.contains("resuming") && log.matches("ordering certificate").count() == 1, "{log}");
+}
+
+#[test]
 fn failure_is_explained_until_a_tcp_proxy_forwards_the_validation() {
     let test = "failure_is_explained_until_a_tcp_proxy_forwards_the_validation";
     let Some(rig) = Rig::new(test, LONG_LIFETIME_S) else { return };

@@ -61,6 +61,8 @@ fn a_seed_obeys_kills_revocations_and_quotas_and_is_named_when_silent() {
 
     let _second = call(&home, lab.server(), &client);
     home.wait_for(USAGE, |page| page["items"][0]["user"] == "alice");
+    assert_eq!(home.get("/v1/relay/refusals")["missing"], json!([]));
+    home.wait_for("/v1/relay/endpoints", |list| list.to_string().contains("seed:cloud"));
     assert_eq!(change(&home, "PUT", "/v1/relay/quotas/alice", r#"{"bytes_per_day": 1}"#), 204);
     home.wait_for(SESSIONS, |page| page["items"] == json!([]) && page["missing"] == json!([]));
 

@@ -2,7 +2,8 @@
 //! to the other.
 //!
 //! The allocations use a reserved username, so they do not count toward any real user's quota. If
-//! the relay rejects them because it is at capacity, the check still passes.
+//! the relay rejects them because it is at capacity, the check still passes. If the deny list
+//! includes the relayed addresses, the check only creates the allocations.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,7 +12,7 @@ use meetpoint_turn::credentials::{PasswordAlgorithm, long_term_key};
 use meetpoint_turn::message::{
     ALLOCATE, BINDING, CREATE_PERMISSION, Class, Message, REFRESH, SEND, TransactionId,
 };
-use meetpoint_turn::{IntegrityKey, IntegrityKind, Payload, Writer, attr, read_xor_address};
+use meetpoint_turn::{Cidr, IntegrityKey, IntegrityKind, Payload, Writer, attr, read_xor_address};
 use tokio::net::UdpSocket;
 
 use super::socket_towards;
@@ -53,7 +54,7 @@ fn unexpected(what: &'static str) -> io::Error {
 }
 
 /// Carries a datagram from one allocation to another, and ends both.
-pub(super) async fn round_trip(service: &Service, server: SocketAddr) -> io::Result<()> {
+pub(super) async fn round_trip(service: &Service, server: SocketAddr, denied: &[Cidr]) -> io::Result<()> {
     let until_s = UnixMs::now().unsigned() / 1000 + LIFETIME_S;
     let (username, password) = service.mint_for_probe(USER, until_s);
     let mut one = Client::new(server, &username, &password).await?;
@@ -62,7 +63,10 @@ pub(super) async fn round_trip(service: &Service, server: SocketAddr) -> io::Res
         one.release().await?;
         return other.release().await;
     };
-    let carried = carry(&mut one, here, &mut other, there).await;
+
+    let is_denied = denied.iter().any(|block| block.contains(here.ip()));
+    let carried = if is_denied { Ok(()) } else { carry(&mut one, here, &mut other, there).await };
+
     one.release().await?;
     other.release().await?;
     carried

@@ -50,6 +50,9 @@ pub(crate) struct NewCredentials {
     /// region has no relay in the `open` state.
     #[schema(example = "eu")]
     region: Option<String>,
+    /// The ID of the only relay to list in `iceServers`, as returned by `GET /v1/relay/endpoints`.
+    /// The list is empty if the user cannot use that relay.
+    relay: Option<String>,
     #[schema(value_type = Option<String>, schema_with = client_ip_schema)]
     client_ip: Option<IpAddr>,
 }
@@ -145,7 +148,13 @@ pub(crate) async fn create(
         Requester::Pass(pass) => app.service.mint_for_pass(now, &pass, wanted_unix_s).await?,
     };
     let expires_unix_ms = i64::try_from(expires_unix_s * 1000).unwrap_or(i64::MAX);
-    let client = Client { username: &username, password: &password, region: body.region.as_deref(), ip };
+    let client = Client {
+        username: &username,
+        password: &password,
+        region: body.region.as_deref(),
+        ip,
+        relay: body.relay.as_deref(),
+    };
     let ice_servers = ice::servers(&app, via.as_deref(), &client).await?;
     Ok(Json(Credentials { username, password, expires_unix_ms, ice_servers }))
 }

@@ -20,7 +20,7 @@ use utoipa::ToSchema;
 use self::ranking::Rating;
 use crate::http::App;
 use crate::http::middleware::problem::Problem;
-use crate::relay::fleet::WebAccess;
+use crate::relay::fleet::{ClosedPort, ClosedReason, WebAccess};
 use crate::seeds::relays::Relay;
 use crate::service::broker_channel::Via;
 use crate::service::{Cluster, DEFAULT_CLUSTER};
@@ -42,28 +42,57 @@ pub(super) struct Client<'a> {
     pub(super) password: &'a str,
     pub(super) region: Option<&'a str>,
     pub(super) ip: Option<IpAddr>,
+    /// The ID of the only relay to list.
+    pub(super) relay: Option<&'a str>,
 }
 
-/// A relay that the client can use.
-struct Offer {
+/// A relay with its URLs.
+pub(super) struct Endpoint {
     /// `None` for a server that has not reported.
-    relay: Option<Relay>,
-    entry: IceServer,
+    pub(super) relay: Option<Relay>,
+    pub(super) web: WebAccess,
+    pub(super) urls: Vec<String>,
+    /// The URLs that are known not to work, each with the reason.
+    pub(super) withheld: Vec<(String, &'static str)>,
+    /// Whether the certificate covers the host in the `turns:` URLs.
+    pub(super) is_certified: bool,
     is_public: bool,
 }
 
-impl Offer {
-    fn new(
-        relay: Option<&Relay>,
-        site: &Site,
-        urls: Vec<String>,
-        (username, credential): (String, String),
-    ) -> Option<Self> {
-        let entry = IceServer { urls, username, credential };
+impl Endpoint {
+    /// Returns `None` if the relay is disabled. `certified` is the host that its certificate covers.
+    fn new(relay: Option<Relay>, site: &Site, certified: Option<Host>, web: WebAccess) -> Option<Self> {
+        if site.relay.ips.is_empty() {
+            return None;
+        }
+
+        let is_certified = certified.is_some();
+        let mut urls = urls(site, certified, web.tcp, web.tls);
+        let mut withheld = Vec::new();
+        urls.retain(|url| {
+            let reason = closed_reason(url, &web);
+            withheld.extend(reason.map(|reason| (url.clone(), reason)));
+            reason.is_none()
+        });
+
         let is_public = site.relay.ips.iter().any(|ip| addr::is_public(*ip));
-        // Browsers refuse an entry without URLs.
-        let is_usable = !entry.urls.is_empty() && !site.relay.ips.is_empty();
-        is_usable.then(|| Self { relay: relay.cloned(), entry, is_public })
+        Some(Self { relay, web, urls, withheld, is_certified, is_public })
+    }
+
+    /// Returns the entry for a client, unless the client cannot use this relay.
+    fn entry(&self, app: &App, client: &Client<'_>) -> Option<IceServer> {
+        let report = self.relay.as_ref().map(|relay| &relay.report);
+        let is_other = client.relay.is_some_and(|id| report.is_some_and(|report| report.id != id));
+        // Browsers reject an entry without URLs.
+        if is_other || self.urls.is_empty() {
+            return None;
+        }
+
+        let (username, credential) = match report.filter(|report| report.cluster.is_some()) {
+            Some(seed) => app.service.fleet().client_credential(seed, client.username)?,
+            None => (client.username.to_owned(), client.password.to_owned()),
+        };
+        Some(IceServer { urls: self.urls.clone(), username, credential })
     }
 }
 
@@ -74,17 +103,20 @@ pub(super) async fn servers(
     client: &Client<'_>,
 ) -> Result<Vec<IceServer>, Problem> {
     let cluster = cluster_of(app, client.username);
-    let mut offers = of_servers(app, via, client);
+    let mut endpoints = of_servers(app, via);
     if let Some(cluster) = &cluster {
-        offers.extend(of_seeds(app, cluster, client));
+        endpoints.extend(of_seeds(app, cluster));
     }
+    let offers: Vec<_> =
+        endpoints.into_iter().filter_map(|endpoint| Some((endpoint.entry(app, client)?, endpoint))).collect();
+
     let measured = match cluster.zip(client.ip).filter(|_| offers.len() > 1) {
         Some((cluster, ip)) => {
             app.broker.query(move |broker| broker.relay_round_trips(Some(&cluster.name), Some(ip))).await?
         }
         None => Vec::new(),
     };
-    let rate = |Offer { relay, entry, is_public }| {
+    let rate = |(entry, Endpoint { relay, is_public, .. })| {
         let Some(relay) = relay else { return (Rating { is_public, ..Rating::default() }, entry) };
         let rating = Rating {
             state: relay.state,
@@ -115,7 +147,7 @@ fn cluster_of(app: &App, username: &str) -> Option<Arc<Cluster>> {
 }
 
 /// The servers' relays. That of the server that was asked is the first one, and needs no report.
-fn of_servers(app: &App, via: Option<&Via>, client: &Client<'_>) -> Vec<Offer> {
+pub(super) fn of_servers(app: &App, via: Option<&Via>) -> Vec<Endpoint> {
     let ports = &app.stun.ports;
     let ips = app.stun.addresses.now().relay_ips().into_iter().flatten().map(|ip| ip.seen).collect();
     let own = Site {
@@ -126,18 +158,18 @@ fn of_servers(app: &App, via: Option<&Via>, client: &Client<'_>) -> Vec<Offer> {
     let certified = app.keys.identity.certified_host();
     let offer = |relay: Option<&Relay>, site: &Site| {
         let reported = relay.map(|relay| &relay.report).filter(|report| report.link_rtt.is_some());
-        let web = reported.map_or(&own_web, |report| &report.web);
+        let mut web = reported.map_or(&own_web, |report| &report.web).clone();
 
         let mut site = site.clone();
-        let mut name = web.name.as_ref().map(|name| Host::Dns(name.to_string()));
+        let mut name = web.certified_host();
         if name.is_none() && certified.is_some() {
             // All servers accept the same credentials, so this server can stand in for TLS.
             name.clone_from(&certified);
             site.relay.tls = ports.tls;
+            web.certificate.clone_from(&own_web.certificate);
         }
 
-        let urls = without_disabled(urls(&site, name, web.tcp, web.tls), web);
-        Offer::new(relay, &site, urls, (client.username.to_owned(), client.password.to_owned()))
+        Endpoint::new(relay.cloned(), &site, name, web)
     };
     let is_asked = |relay: &Relay| match via {
         Some(via) => relay.report.id == server_relay_id(Some(via.server)),
@@ -152,20 +184,19 @@ fn of_servers(app: &App, via: Option<&Via>, client: &Client<'_>) -> Vec<Offer> {
         .collect()
 }
 
-fn of_seeds(app: &App, cluster: &Cluster, client: &Client<'_>) -> Vec<Offer> {
+pub(super) fn of_seeds(app: &App, cluster: &Cluster) -> Vec<Endpoint> {
     let offer = |relay: Relay| {
-        let credential = app.service.fleet().client_credential(&relay.report, client.username)?;
         let mut site = relay.report.site.clone();
-        let WebAccess { name, tls, .. } = &relay.report.web;
-        let urls = match name {
-            Some(name) => urls(&site, Some(Host::Dns(name.to_string())), None, *tls),
-            None => {
-                // Browsers reject the seed's self-signed certificate.
-                site.relay.tls = None;
-                urls(&site, None, None, None)
-            }
-        };
-        Offer::new(Some(&relay), &site, without_disabled(urls, &relay.report.web), credential)
+        let mut web = relay.report.web.clone();
+        web.tcp = None;
+
+        let certified = web.certified_host();
+        if certified.is_none() {
+            // Browsers reject the seed's self-signed certificate.
+            site.relay.tls = None;
+            web.tls = None;
+        }
+        Endpoint::new(Some(relay), &site, certified, web)
     };
     let relays = &app.links.linker.sites.relays;
     cluster.seeds.iter().filter_map(|seed| relays.of_seed(&cluster.name, seed)).filter_map(offer).collect()
@@ -201,12 +232,19 @@ fn urls(site: &Site, certified: Option<Host>, web_tcp: Option<u16>, web_tls: Opt
     urls
 }
 
-/// Removes the URLs for TURN over UDP if the relay does not accept it.
-fn without_disabled(mut urls: Vec<String>, web: &WebAccess) -> Vec<String> {
-    if web.no_udp {
-        urls.retain(|url| !url.ends_with("?transport=udp"));
+/// Returns why clients cannot use a URL, if that is known.
+fn closed_reason(url: &str, web: &WebAccess) -> Option<&'static str> {
+    if web.no_udp && url.ends_with("?transport=udp") {
+        return Some("TURN over UDP is disabled (--relay-no-udp)");
     }
-    urls
+
+    let has_port = |closed: &&ClosedPort| url.ends_with(&format!(":{}?transport=tcp", closed.port));
+    Some(match web.closed.iter().find(has_port)?.reason {
+        ClosedReason::Loopback => "the listener is bound to loopback (--stun-tcp or --stun-tls)",
+        ClosedReason::ProxyDown => "the reverse proxy on this port is not accepting connections",
+        ClosedReason::HttpDisabled => "TURN is disabled on the HTTP port (--relay-no-http)",
+        ClosedReason::Unknown => "the relay reports that this port is closed",
+    })
 }
 
 #[cfg(test)]

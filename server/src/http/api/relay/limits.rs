@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::query::UserPath;
-use super::relay;
 use crate::http::App;
 use crate::http::middleware::extract::{Admin, Body, Caller, PageQuery, Path, Query, Reader, whole};
 use crate::http::middleware::problem::{Problem, ProblemCode};
@@ -70,7 +69,6 @@ pub(crate) async fn list_quotas(
     State(app): State<App>,
     Query(page): Query<PageQuery>,
 ) -> Result<Json<RelayQuotaPage>, Problem> {
-    relay(&app)?;
     let (after, limit) = page.parse::<String>()?;
     let Page { items, next } = app.service.relay_quotas(&after.unwrap_or_default(), limit).await?;
     let items = items.into_iter().map(|(user, bytes_per_day)| RelayQuotaView { user, bytes_per_day });
@@ -98,7 +96,6 @@ pub(crate) async fn put_quota(
     Body(body): Body<NewRelayQuota>,
 ) -> Result<StatusCode, Problem> {
     scopes::confine_relay_user(&app, token, &path.user)?;
-    relay(&app)?;
     let Some(bytes @ 1..=MAX_BYTES_PER_DAY) = body.bytes_per_day else {
         return Err(Problem::new(
             ProblemCode::Invalid,
@@ -124,7 +121,6 @@ pub(crate) async fn remove_quota(
     Path(path): Path<UserPath>,
 ) -> Result<StatusCode, Problem> {
     scopes::confine_relay_user(&app, token, &path.user)?;
-    relay(&app)?;
     app.service.set_relay_quota(UnixMs::now(), &actor, path.checked()?, None).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -145,7 +141,6 @@ pub(crate) async fn revoke(
     State(app): State<App>,
     Path(path): Path<UserPath>,
 ) -> Result<StatusCode, Problem> {
-    relay(&app)?;
     app.service.revoke_relay_user(UnixMs::now(), &actor, &path.checked()?).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -165,7 +160,6 @@ pub(crate) async fn restore(
     State(app): State<App>,
     Path(path): Path<UserPath>,
 ) -> Result<StatusCode, Problem> {
-    relay(&app)?;
     app.service.restore_relay_user(UnixMs::now(), &actor, path.checked()?).await?;
     Ok(StatusCode::NO_CONTENT)
 }

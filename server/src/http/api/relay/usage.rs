@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::query::UsageQuery;
-use super::relay;
 use crate::http::App;
 use crate::http::control::right::Right;
 use crate::http::middleware::extract::{PageQuery, Query, Reader};
@@ -119,7 +118,6 @@ pub(crate) async fn list(
     State(app): State<App>,
     Query(query): Query<UsagePageQuery>,
 ) -> Result<Json<RelayUsagePage>, Problem> {
-    relay(&app)?;
     let UsagePageQuery { period, user, limit, after } = query;
     let (after, limit) = PageQuery::<String>::new(limit, after).parse::<String>()?;
     let filter = UsageFilter::try_from(UsageQuery { period, user })?;
@@ -143,7 +141,6 @@ pub(crate) async fn export(
     State(app): State<App>,
     Query(query): Query<UsageQuery>,
 ) -> Result<Response, Problem> {
-    relay(&app)?;
     let filter = Arc::new(UsageFilter::try_from(query)?);
     let service = Arc::clone(&app.service);
     let pages = try_unfold(Some(String::new()), move |after| {

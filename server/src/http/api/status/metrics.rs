@@ -107,7 +107,15 @@ pub(crate) fn own_listener() -> Router<App> {
 async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
     let gone = || Problem::new(ProblemCode::NotReady, "the server is shutting down");
     let members = app.broker.query(Members::of).await?;
-    let machines = app.stun.machines.states().await.ok_or_else(gone)?;
+
+    let mut machines = Vec::new();
+    for relay in app.local_relays() {
+        machines.extend(relay.states().await.unwrap_or_default());
+    }
+    if machines.is_empty() {
+        return Err(gone());
+    }
+
     let is_leading = app.raft_group.leaderless_since.is_none();
     let lag = match &app.raft_group.servers {
         Some(servers) if is_leading => servers.own_lag().await.ok(),

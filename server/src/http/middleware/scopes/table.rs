@@ -79,6 +79,8 @@ const GROUPS: &[Group] = &[
             ("GET", "/v1/audit"),
             ("GET", "/v1/clusters"),
             ("GET", "/v1/history"),
+            ("GET", "/v1/relay/endpoints"),
+            ("GET", "/v1/relay/refusals"),
             ("GET", "/v1/relay/secrets"),
             ("GET", "/v1/relay/sessions"),
             ("GET", "/v1/relay/quotas"),

@@ -120,7 +120,8 @@ fn problems(path: &str, operation: &Operation, is_change: bool) -> Vec<ProblemCo
     add(takes_json(operation), &[P::BadJson, P::UnsupportedMediaType]);
     add(has("limit"), &[P::BadQuery, P::BadLimit, P::BadCursor]);
     add(path.contains("{cluster}"), &[P::UnknownCluster]);
-    add(path.starts_with("/v1/relay/"), &[P::RelayOff]);
+    let needs_relay = |list: &&str| path.starts_with(&format!("/v1/relay/{list}"));
+    add(["credentials", "secrets", "sessions", "users"].iter().any(needs_relay), &[P::RelayOff]);
     let writes = is_change && id != "create_event_ticket" && !path.starts_with("/v1/control/");
     add(writes, &[P::Storage, P::DiskFull]);
     add(writes || is_registry(path), &[P::NotLeading]);
