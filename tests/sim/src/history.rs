@@ -143,6 +143,8 @@ pub struct HistoryReport {
     pub outcomes: BTreeSet<String>,
     /// The disagreements between server, nodes and model.
     pub divergences: Vec<String>,
+    /// A hash of everything that happened.
+    pub trace: u64,
 }
 
 impl History {
@@ -221,7 +223,7 @@ impl History {
         let Self { seed, mut story, outcomes, mut divergences, mut world, .. } = self;
         divergences.append(&mut world.violations);
         story.insert(0, format!("history {seed}"));
-        HistoryReport { story, outcomes, divergences }
+        HistoryReport { story, outcomes, divergences, trace: world.trace() }
     }
 
     fn note(&mut self, text: &str) {
