@@ -162,6 +162,15 @@ impl RefusalRecorder {
         recent.push_front(RefusedClient { user, client, peer, count, last: now });
     }
 
+    /// Forgets the guests that are no longer known. Their refusals still count toward the totals.
+    pub(crate) fn retain_guests(&mut self, is_known: impl Fn(SecretId) -> bool) {
+        let removed: Vec<_> =
+            self.0.extract_if(.., |guest, _| guest.is_some_and(|id| !is_known(id))).collect();
+        for (_, refusals) in removed {
+            self.0.entry(None).or_default().merge(&refusals);
+        }
+    }
+
     /// Adds the refusals of one guest to `target`, or all refusals if `guest` is `None`.
     pub(crate) fn add_to(&self, target: &mut Refusals, guest: Option<SecretId>) {
         for (owner, refusals) in &self.0 {
@@ -208,5 +217,36 @@ impl From<TurnError> for RefusalReason {
                 Self::InvalidRequest
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::credentials::Secret;
+
+    #[test]
+    fn a_guest_only_sees_its_own_refusals_and_leaves_only_their_count() {
+        let guest = Secret::new(b"the secret of a guest").unwrap().id();
+        let mut recorder = RefusalRecorder::default();
+        for guest in [None, Some(guest)] {
+            let requester = Requester { guest, user: b"anna", client: ([20, 0, 0, 1], 4000).into() };
+            recorder.record(now(), RefusalReason::Revoked, requester, None);
+        }
+        let count = |recorder: &RefusalRecorder, guest| {
+            let mut refusals = Refusals::default();
+            recorder.add_to(&mut refusals, guest);
+            refusals.0.values().map(|history| history.count).sum::<u64>()
+        };
+        assert_eq!([count(&recorder, Some(guest)), count(&recorder, None)], [1, 2]);
+
+        recorder.retain_guests(|_| false);
+        assert_eq!([count(&recorder, Some(guest)), count(&recorder, None)], [0, 2]);
+        assert_eq!(recorder.0.len(), 1);
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the test needs some instant")]
+    fn now() -> Instant {
+        Instant::now()
     }
 }

@@ -33,7 +33,9 @@ impl StunServer {
         let secrets = self.auth.all_secrets();
         self.revoke(|allocation| allocation.credential.secret().is_some_and(|secret| !secrets.holds(secret)));
         self.guests.0.retain(|guest, _| secrets.holds(*guest));
+        self.refusals.retain_guests(|guest| secrets.holds(guest));
         if let Some(relay) = &mut self.relay {
+            relay.drops.retain_guests(|guest| secrets.holds(guest));
             relay.ledger.0.retain(|guest, _| guest.is_none_or(|guest| secrets.holds(guest)));
         }
     }
