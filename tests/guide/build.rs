@@ -5,8 +5,11 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs};
 
-const PAGES: [&str; 5] = [
+const PAGES: [&str; 8] = [
     "../../docs/guides/sdk.md",
+    "../../docs/guides/sdk-connections.md",
+    "../../docs/guides/sdk-errors.md",
+    "../../docs/guides/sdk-servers.md",
     "../../docs/guides/applications.md",
     "../../docs/guides/hub.md",
     "../../docs/addons/leases.md",

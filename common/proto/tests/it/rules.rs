@@ -17,7 +17,7 @@ const INTRODUCTION: &str = "# Admission rules
 
 The tables on this page determine which nodes may join a cluster and which class each node is
 assigned. Read each table from top to bottom: the first matching row applies. Row names are stable
-and appear in events. See [Troubleshooting](../guides/troubleshooting.md) for the error codes.
+and appear in events. [Error codes](error-codes.md) explains the codes in the tables.
 
 The server, the nodes and the simulator all use the same tables, which are defined in
 `common/proto/src/rules`, and `tests/e2e/lab/admission.rs` tests every row against the real binary.

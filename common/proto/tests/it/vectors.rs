@@ -1,5 +1,5 @@
 //! `docs/reference/vectors.md` has the values that another implementation has to produce too. Each message is put together here from the
-//! words of `docs/reference/protocol.md` and not by the library, which then has to make or take the same: so page, test and library agree,
+//! words of `docs/reference/protocol*.md` and not by the library, which then has to make or take the same: so page, test and library agree,
 //! and no change of the wire goes unnoticed.
 #![allow(clippy::unwrap_used, reason = "tests")]
 

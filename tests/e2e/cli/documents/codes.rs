@@ -1,5 +1,5 @@
-//! Checks that `docs/guides/troubleshooting.md` has an entry for every reason code, and that the
-//! codes and messages in its entries exist in the source code.
+//! Checks that `docs/reference/error-codes.md` has an entry for every reason code, and that the
+//! codes and messages on that page and the troubleshooting pages exist in the source code.
 //!
 //! An entry is a list item that starts with a bold label. The label contains one or more codes or
 //! messages, each in a code span, and must fit on the first line of the item:
@@ -21,9 +21,11 @@ const PLACEHOLDER: &str = "...";
 /// Messages that come from the operating system.
 const EXTERNAL_MESSAGES: [&str; 2] = ["Address already in use", "Cannot assign requested address"];
 
-fn page() -> Document {
-    Document::read(root().join("docs/guides/troubleshooting.md"))
-}
+/// The page that explains every reason code.
+const CODES_PAGE: &str = "docs/reference/error-codes.md";
+/// All pages that contain entries.
+const PAGES: [&str; 3] =
+    [CODES_PAGE, "docs/guides/troubleshooting.md", "docs/addons/cluster-troubleshooting.md"];
 
 /// Returns the codes and messages in the label of an entry, or nothing if the line does not start one.
 fn quotes(line: &Line) -> Vec<&str> {
@@ -34,11 +36,11 @@ fn quotes(line: &Line) -> Vec<&str> {
 
 #[test]
 fn every_reason_code_is_explained() {
-    let page = page();
+    let page = Document::read(root().join(CODES_PAGE));
     let explained = page.lines.iter().flat_map(quotes).collect::<Vec<_>>();
 
     let missing = Code::ALL.iter().filter(|code| !explained.contains(&code.as_str())).collect::<Vec<_>>();
-    assert!(missing.is_empty(), "docs/guides/troubleshooting.md does not explain {missing:?}");
+    assert!(missing.is_empty(), "{CODES_PAGE} does not explain {missing:?}");
 }
 
 /// Appends the Rust code in a directory to `text`. Comment lines are skipped, and string literals
@@ -83,9 +85,11 @@ fn quoted_messages_exist() {
         collect_sources(&root().join(directory), &mut sources);
     }
 
-    let unknown = unknown_quotes(&page(), &sources);
+    let pages = PAGES.map(|path| Document::read(root().join(path)));
+    let unknown = pages.iter().flat_map(|page| unknown_quotes(page, &sources)).collect::<Vec<_>>();
     assert!(unknown.is_empty(), "these messages are not in the source code:\n{}", unknown.join("\n"));
 
     let changed = sources.replace("refusing plain HTTP to", "not using HTTP for");
-    assert_eq!(unknown_quotes(&page(), &changed).len(), 1, "a changed message should be detected");
+    let detected = pages.iter().flat_map(|page| unknown_quotes(page, &changed)).count();
+    assert_eq!(detected, 1, "a changed message should be detected");
 }
