@@ -1,4 +1,16 @@
 //! Applies changes to access rules and node attributes.
+//!
+//! The submodules handle related tasks:
+//!
+//! * `permits` keeps members up to date on their permissions.
+//! * `passes` renews and expires passes, and locks users out.
+//! * `absence` preserves a node's access state between sessions.
+//! * `pacing` paces the delivery of permits and room updates.
+
+mod absence;
+mod pacing;
+pub(crate) mod passes;
+mod permits;
 
 use std::sync::Arc;
 use std::time::Instant;

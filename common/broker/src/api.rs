@@ -5,6 +5,7 @@ mod holder;
 mod input;
 mod lease;
 mod limit;
+pub(crate) mod origin;
 mod output;
 mod room;
 mod seeds;

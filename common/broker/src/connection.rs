@@ -2,6 +2,14 @@
 //!
 //! This module checks which messages are allowed in each phase of a connection and cleans up when
 //! the connection closes.
+//!
+//! The submodules handle related tasks:
+//!
+//! * `liveness` pings members, or delegates that to the server that holds the connection.
+//! * `dormancy` handles members that are asleep.
+
+mod dormancy;
+mod liveness;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -37,59 +37,24 @@
 //! The broker is a separate crate because nodes use it too: during a server outage, a publicly
 //! reachable node can introduce its peers to each other (see [`Introducer`]).
 
-mod absence;
 mod access;
-mod announcements;
+mod admission;
 mod api;
-mod candidates;
+mod classification;
 mod clusters;
 mod connection;
-mod contention;
-mod declines;
-mod directory;
-mod discovery;
-mod dormancy;
-mod guest;
-mod handshake;
-mod hints;
-mod introduce;
 mod introducer;
-mod judge;
+mod introductions;
 mod keepalive;
 mod leases;
 mod limits;
-mod listings;
-mod liveness;
 mod membership;
-mod observations;
-mod origin;
-mod pacing;
-mod pages;
-mod pairs;
-mod passes;
-mod paths;
-mod permits;
-mod refused;
-mod relay_choice;
-mod relayed;
-mod removals;
-mod reports;
-mod requests;
-mod resumption;
-mod retries;
-mod returns;
-mod reviews;
+mod recovery;
+mod relays;
 mod rooms;
-mod round_trips;
-mod sites;
 mod source;
 mod state;
-mod suspicions;
-mod tickets;
-mod turns;
 mod views;
-mod wall;
-mod witnesses;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -97,7 +62,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub use announcements::ANNOUNCED_FOR;
+pub use api::origin::{MAX_ORIGIN_LEN, OriginError, OriginPattern};
 pub use api::{
     AdmissionProof, AdmitRequest, AnnouncedNode, Author, BanTarget, Census, ClusterConfig, ConnId, Departure,
     Disconnect, Event, Forecast, HolderOrder, HolderReport, Input, LeaseAct, LeaseChange, LeaseChanged,
@@ -109,22 +74,22 @@ pub use api::{
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};
 pub use keepalive::{Keepalive, KeepaliveAction, KeepaliveTiming};
 pub use limits::Limits;
-pub use origin::{MAX_ORIGIN_LEN, OriginError, OriginPattern};
-pub use reports::MemberReports;
-pub use returns::CUT_OFF_TIMEOUT;
+pub use membership::announcements::ANNOUNCED_FOR;
+pub use membership::health_reports::MemberReports;
+pub use recovery::reconnects::CUT_OFF_TIMEOUT;
 
 use meetpoint_proto::wire::{Refusal, RelayState, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, PresenceId, TicketId, Timers, addr};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-use hints::Hints;
-use pairs::Pairs;
-use returns::Returns;
-use round_trips::RoundTrips;
+use classification::nat_hints::Hints;
+use introductions::history::Pairs;
+use introductions::queues::Turns;
+use recovery::reconnects::Returns;
+use relays::round_trips::RoundTrips;
 use source::Sources;
 use state::{ClassCounts, Cluster, Conn, Phase, Presence, SilentJoin, Ticket, Timer};
-use turns::Turns;
 
 /// The state machine of a rendezvous server. The [crate] documentation describes its model.
 #[derive(Debug)]

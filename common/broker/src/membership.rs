@@ -3,6 +3,20 @@
 //! A session only lasts as long as the node's certificate, so nodes renew their certificates while
 //! they are online. Removing a node does not invalidate its certificate, so the broker also sends
 //! the node's peers a signed revocation.
+//!
+//! The submodules handle related tasks:
+//!
+//! * `directory` distributes the list of a cluster's online nodes.
+//! * `listings` filters that list for each member if the cluster has access rules.
+//! * `removals` notifies members that a node was removed.
+//! * `announcements` tracks nodes that are online without a control connection.
+//! * `health_reports` merges the reports of members about each other.
+
+pub(crate) mod announcements;
+mod directory;
+pub(crate) mod health_reports;
+mod listings;
+mod removals;
 
 use std::time::{Duration, Instant};
 

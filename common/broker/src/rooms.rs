@@ -2,6 +2,11 @@
 //! enters or leaves.
 //!
 //! Rooms are kept only in memory, so a node re-enters its rooms at the start of each session.
+//!
+//! The submodules handle related tasks:
+//!
+//! * `bans` removes members from rooms and keeps them out.
+//! * `stays` continues a node's stay after it has reconnected.
 
 mod bans;
 mod stays;

@@ -23,7 +23,7 @@ use meetpoint_proto::{
 #[cfg(doc)]
 use super::Output;
 use super::{HolderReport, LeaseChange, LeaseChanged, LeaseHolder, RoomBan, RoomBanKey, Seeds};
-use crate::origin::OriginPattern;
+use crate::api::origin::OriginPattern;
 
 /// One control connection, numbered by the shell. A number is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

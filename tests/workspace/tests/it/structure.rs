@@ -141,14 +141,12 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "common/broker/src",
         &[
-            "keepalive origin",
-            "api limits source",
-            "hints state",
-            "pages",
-            "candidates",
-            "directory introduce judge passes",
-            "absence access announcements clusters connection contention declines discovery dormancy guest handshake leases listings liveness membership observations pairs paths \
-             pacing permits refused relay_choice relayed removals reports requests resumption retries returns reviews rooms round_trips sites suspicions tickets turns views wall witnesses",
+            "keepalive source",
+            "api limits",
+            "state",
+            "access relays",
+            "admission introductions",
+            "classification clusters connection leases membership recovery rooms views",
             "introducer",
         ],
     ),

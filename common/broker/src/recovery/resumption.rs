@@ -21,8 +21,8 @@ use meetpoint_proto::wire::{
 use meetpoint_proto::{Certificate, EffectiveNetwork, PresenceId};
 
 use crate::Broker;
+use crate::admission::rules::{AdmissionResult, Claims};
 use crate::api::{AdmitRequest, ConnId, Output, StunCredential};
-use crate::judge::{AdmissionResult, Claims};
 use crate::state::{Phase, Presence, Timer};
 
 impl Broker {

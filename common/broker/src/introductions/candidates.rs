@@ -17,7 +17,7 @@ use meetpoint_proto::wire::{Candidate, CandidateKind, MAX_GUESSED_PORTS, PortWin
 use meetpoint_proto::{Allocator, EffectiveNetwork, Mapping, NatBehavior};
 
 use crate::Broker;
-use crate::pages::{is_on_member_relay, uses_member_relay};
+use crate::relays::member_relay::{is_on_member_relay, uses_member_relay};
 use crate::source::same_site;
 use crate::state::Presence;
 

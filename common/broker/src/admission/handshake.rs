@@ -31,12 +31,12 @@ use meetpoint_proto::{
     Capability, Certificate, ClusterName, Code, EffectiveNetwork, NodeName, PresenceId, PublicKey, addr,
 };
 
+use crate::access::passes::check_length;
+use crate::admission::rules::{AdmissionResult, Claims};
 use crate::api::{
     AdmissionProof, AdmitRequest, ClusterConfig, ConnId, Event, Output, SecretProof, StunCredential,
     TokenProof,
 };
-use crate::judge::{AdmissionResult, Claims};
-use crate::passes::check_length;
 use crate::state::{Cluster, Joining, Phase, Presence, Rights, Timer};
 use crate::{Broker, millis};
 

@@ -18,8 +18,8 @@ use meetpoint_proto::rules::Admission;
 use meetpoint_proto::{ClusterName, Code, NodeId};
 
 use crate::Broker;
+use crate::admission::rules::{AdmissionResult, Claims};
 use crate::api::{AnnouncedNode, Census, Event, NotAnnounced, Output, PeerView, Stamp};
-use crate::judge::{AdmissionResult, Claims};
 use crate::state::{AnnouncedPresence, LatestAnnouncement, Timer};
 
 /// How long an announcement counts. A node that repeats it every half minute may lose two.

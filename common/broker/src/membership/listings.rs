@@ -17,7 +17,7 @@ use meetpoint_proto::wire::{PeerInfo, ServerMessage, encode};
 
 use crate::Broker;
 use crate::api::{ConnId, Output};
-use crate::directory::pages;
+use crate::membership::directory::pages;
 use crate::state::{Cluster, Presence, Timer};
 
 /// The nodes of a larger group are listed only if they are in the directory.

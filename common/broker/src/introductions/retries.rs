@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::{Filtering, Mapping, NatBehavior, TicketId};
 
 use crate::Broker;
-use crate::introduce::Cause;
+use crate::introductions::introduce::Cause;
 use crate::state::{Presence, Timer};
 
 /// The time after which an attempt counts as stalled, in addition to [`RETRY_ROUND_TRIPS`]. Each

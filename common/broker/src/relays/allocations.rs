@@ -16,7 +16,7 @@ use meetpoint_proto::{ClusterName, NodeId, PresenceId, TicketId, addr};
 
 use crate::Broker;
 use crate::api::ConnId;
-use crate::pages::is_on_member_relay;
+use crate::relays::member_relay::is_on_member_relay;
 use crate::state::RelayAllocation;
 
 /// How long an allocation counts before the node itself has told its addresses, which takes a round trip. If the node has

@@ -23,7 +23,7 @@ use meetpoint_proto::{Mapping, NatBehavior, NetworkClass, NodeId, TicketId, Tick
 use sha2::Sha256;
 
 use crate::api::{ConnId, Event, Output};
-use crate::candidates::window;
+use crate::introductions::candidates::window;
 use crate::source::same_site;
 use crate::state::{Presence, Ticket, Timer};
 use crate::{Broker, millis};

@@ -17,7 +17,7 @@ use meetpoint_proto::wire::{Refusal, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, EffectiveNetwork, NodeId};
 
 use crate::api::{ConnId, Limit, Output};
-use crate::introduce::Cause;
+use crate::introductions::introduce::Cause;
 use crate::state::{Presence, Request, Timer};
 use crate::{Broker, millis};
 

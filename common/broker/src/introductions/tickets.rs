@@ -13,8 +13,8 @@ use meetpoint_proto::{Mapping, NatBehavior, TicketId};
 
 use crate::Broker;
 use crate::api::{ConnId, Event, Output};
-use crate::candidates::window;
-use crate::introduce::Cause;
+use crate::introductions::candidates::window;
+use crate::introductions::introduce::Cause;
 use crate::state::{Presence, Ticket, Timer};
 
 impl Broker {

@@ -1,0 +1,16 @@
+//! Determines the network class of each member, and upgrades or downgrades it as the evidence
+//! changes.
+//!
+//! Start with `machine`. The other modules supply its evidence.
+//!
+//! * `machine` is the state machine, and the only code that changes a class.
+//! * `observations` records the addresses at which a member is observed.
+//! * `witnesses` selects the sender of a dial-back.
+//! * `nat_hints` caches NAT behavior for other nodes behind the same NAT.
+//! * `suspicions` detects problems in the server's own network that distort the evidence.
+
+mod machine;
+pub(crate) mod nat_hints;
+mod observations;
+mod suspicions;
+mod witnesses;
