@@ -85,7 +85,7 @@ impl Broker {
             let Some((presence, cluster)) = self.with_cluster_mut(conn) else { continue };
             presence.access.standing.refresh(cluster.access.rules.as_deref());
             if is_toggled {
-                if presence.revision >= TAKES_PERMITS {
+                if presence.supports(TAKES_PERMITS) {
                     self.send(conn, ServerMessage::Rules { has_rules });
                 }
                 self.switch_directory(conn);

@@ -1,7 +1,7 @@
 //! Decides whether a node may join a cluster.
 //!
 //! A join passes the checks in `handshake` and the table in `rules`, and the registry then verifies
-//! its credentials. Every rejection goes through `Broker::refuse` in `connection.rs`.
+//! its credentials. `Broker::refuse` in `connection.rs` sends the error and closes the connection.
 //!
 //! * `handshake` runs the join handshake, and contains the checks that can reject a join.
 //! * `rules` evaluates the admission table of `meetpoint_proto::rules` for a node.

@@ -5,6 +5,7 @@
 //!
 //! * `machine` is the state machine, and the only code that changes a class.
 //! * `observations` records the addresses at which a member is observed.
+//! * `stun_credentials` sends a member the credential that it needs to be observed.
 //! * `witnesses` selects the sender of a dial-back.
 //! * `nat_hints` caches NAT behavior for other nodes behind the same NAT.
 //! * `suspicions` detects problems in the server's own network that distort the evidence.
@@ -12,5 +13,8 @@
 mod machine;
 pub(crate) mod nat_hints;
 mod observations;
+mod stun_credentials;
 mod suspicions;
 mod witnesses;
+
+pub(crate) use machine::Trigger;

@@ -10,6 +10,7 @@ use meetpoint_proto::{ClusterName, Code, EffectiveNetwork};
 
 use crate::Broker;
 use crate::api::{ClusterConfig, ConnId, Site};
+use crate::classification::Trigger;
 use crate::state::{Cluster, Conn, GRACE, Phase};
 
 impl Broker {
@@ -40,7 +41,7 @@ impl Broker {
 
         if network_changed {
             for &conn in &members {
-                self.handle_network_type_change(now, conn);
+                self.classify(now, conn, Trigger::NetworkChanged);
             }
 
             // The new network type allows different candidates, so pending requests may be able to
@@ -50,7 +51,7 @@ impl Broker {
             }
         } else if relaying_changed {
             for &conn in &members {
-                self.handle_admit_relayed_change(now, conn);
+                self.classify(now, conn, Trigger::AdmitRelayedChanged);
             }
         }
     }

@@ -20,6 +20,7 @@ use meetpoint_proto::Code;
 use meetpoint_proto::wire::{ClientMessage, Offer, Refusal, ServerMessage, encode};
 
 use crate::api::{ConnId, Disconnect, Event, Output};
+use crate::classification::Trigger;
 use crate::state::{Conn, Phase, Presence, Request, Timer};
 use crate::{Broker, millis};
 
@@ -78,7 +79,7 @@ impl Broker {
             (Phase::Resuming(_), ClientMessage::Leave) => self.abandon(now, conn),
             (Phase::Resuming(_), _) => {}
             (Phase::Member(presence), message)
-                if presence.is_unconfirmed && message != ClientMessage::Leave =>
+                if presence.liveness.is_unconfirmed() && message != ClientMessage::Leave =>
             {
                 self.confirm(conn, &message);
             }
@@ -97,11 +98,17 @@ impl Broker {
             }
             ClientMessage::Candidates { host, relay, mapped } => {
                 self.relay_candidates(now, conn, relay);
-                self.candidates(now, conn, host, mapped);
+                self.handle_candidates(now, conn, host, mapped);
             }
-            ClientMessage::DialBackSeen { nonce } => self.dial_back_seen(now, conn, nonce),
-            ClientMessage::DialBackInconclusive { nonce } => self.dial_back_inconclusive(conn, nonce),
-            ClientMessage::Unsolicited { ticket } => self.unsolicited(now, conn, ticket),
+            ClientMessage::DialBackSeen { nonce } => {
+                self.classify(now, conn, Trigger::DialBackArrived(nonce));
+            }
+            ClientMessage::DialBackInconclusive { nonce } => {
+                self.classify(now, conn, Trigger::DialBackInconclusive(nonce));
+            }
+            ClientMessage::Unsolicited { ticket } => {
+                self.classify(now, conn, Trigger::UnsolicitedCheck(ticket));
+            }
             ClientMessage::Behavior { behavior } => self.handle_nat_behavior(now, conn, behavior),
             ClientMessage::Connect { request, peer, wait, .. } => {
                 self.connect(now, conn, request, Request { peer, wait, place: None, has_waited: false });
@@ -214,10 +221,11 @@ impl Broker {
     pub(crate) fn closed(&mut self, now: Instant, conn: ConnId, cause: Disconnect) {
         // A proxy or a firewall that fails closes the connection just as an exiting process does.
         // Peers notice the difference by probing their paths, but only if those paths use UDP.
-        let may_lack_udp = self.presence(conn).is_some_and(|presence| match presence.class {
-            Some(found) => found.relayed,
-            None => presence.mappings().next().is_none(),
-        });
+        let may_lack_udp =
+            self.presence(conn).is_some_and(|presence| match presence.classification.found() {
+                Some(found) => found.relayed,
+                None => !presence.addresses.is_observed(),
+            });
 
         let departure = match cause {
             Disconnect::Exited if !may_lack_udp => Departure::Exited,
@@ -242,10 +250,10 @@ impl Broker {
         let Phase::Member(mut presence) = state.phase else { return };
         self.sources.leave(state.source.ip());
         self.presences.remove(&presence.id);
-        self.class_counts.replace(presence.class, None);
-        self.report_budget += presence.path_allowance.0 + presence.relay_choice.allowance.0;
+        self.class_counts.replace(presence.classification.found(), None);
+        self.report_budget += presence.path_allowance.0 + presence.relays.used_budget();
         self.turns.freed.push(conn);
-        for (request, pending) in &presence.requests {
+        for (request, pending) in presence.introductions.requests() {
             self.release_request(&presence.cluster, conn, *request, pending);
         }
 
@@ -268,13 +276,13 @@ impl Broker {
         }
 
         let involved = self.involved_with(&presence);
-        for ticket in presence.requested.iter().chain(&presence.targeted) {
+        for ticket in presence.introductions.tickets() {
             self.end_ticket(*ticket);
         }
 
         let silent = match departure {
             Departure::Goodbye => false,
-            Departure::Exited => presence.is_dormant,
+            Departure::Exited => presence.liveness.is_dormant(),
             Departure::Silent | Departure::CutOff => true,
         };
         let message = ServerMessage::PeerLeft { id: presence.node, silent };
@@ -290,14 +298,13 @@ impl Broker {
         self.end_standing(now, conn, &mut presence, !silent, matches!(departure, Departure::Goodbye));
 
         // A node on a congested link replaces a control connection that has stalled.
-        let has_lagged =
-            presence.pace.as_ref().is_some_and(|pace| pace.has_lagged(now, self.limits.idle_timeout));
+        let has_lagged = presence.introductions.has_lagged(now, self.limits.idle_timeout);
         let is_expected = departure == Departure::CutOff || (silent && has_lagged);
         self.expect_return(now, &presence, is_expected);
         if is_expected {
             self.retry_waiting_for_absent(now, &presence);
         }
-        let contenders = std::mem::take(&mut presence.contenders);
+        let contenders = presence.liveness.take_contenders();
         self.farewell(now, *presence, is_graceful);
         self.contended_gone(now, contenders);
     }
@@ -306,8 +313,16 @@ impl Broker {
     fn involved_with(&self, presence: &Presence) -> BTreeSet<ConnId> {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return BTreeSet::new() };
         let connected = presence.paths.peers().filter_map(|peer| cluster.members.get(peer).copied());
-        let connecting = presence.targeted.iter().filter_map(|ticket| Some(self.tickets.get(ticket)?.asker));
-        let dialed = presence.requested.iter().filter_map(|ticket| Some(self.tickets.get(ticket)?.target));
+        let connecting = presence
+            .introductions
+            .incoming()
+            .iter()
+            .filter_map(|ticket| Some(self.tickets.get(ticket)?.asker));
+        let dialed = presence
+            .introductions
+            .outgoing()
+            .iter()
+            .filter_map(|ticket| Some(self.tickets.get(ticket)?.target));
 
         connected.chain(connecting).chain(dialed).collect()
     }
@@ -330,7 +345,9 @@ impl Broker {
     }
 
     fn farewell(&mut self, now: Instant, presence: Presence, graceful: bool) {
-        let Presence { id: presence, cluster, node, ephemeral, .. } = presence;
+        let ephemeral = presence.identity.is_ephemeral();
+        let Presence { id: presence, cluster, node, .. } = presence;
+
         self.note_departure(now, &cluster, node);
         if ephemeral && graceful {
             self.outputs.push_back(Output::Forget { cluster: cluster.clone(), node });

@@ -29,6 +29,10 @@
 //! * A **ticket** authorizes one connection attempt between two online members and expires after a
 //!   short time. Without a ticket, nodes do not send packets to each other.
 //!
+//! # Modules
+//!
+//! Most modules add methods to [`Broker`] for one task. `ARCHITECTURE.md` contains a map of them.
+//!
 //! # Scope
 //!
 //! The broker has no sockets or storage and takes the current time as an argument. Rate limiting by
@@ -79,10 +83,11 @@ pub use membership::health_reports::MemberReports;
 pub use recovery::reconnects::CUT_OFF_TIMEOUT;
 
 use meetpoint_proto::wire::{Refusal, RelayState, ServerMessage};
-use meetpoint_proto::{ClusterName, Code, PresenceId, TicketId, Timers, addr};
+use meetpoint_proto::{ClusterName, Code, EffectiveNetwork, PresenceId, TicketId, Timers, addr};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
+use classification::Trigger;
 use classification::nat_hints::Hints;
 use introductions::history::Pairs;
 use introductions::queues::Turns;
@@ -281,8 +286,8 @@ impl Broker {
                 Timer::Recovery(cluster) => self.review_permits(now, &cluster),
                 Timer::UnknownPeers(conn) => self.review_unknown_peers(now, conn),
                 Timer::Listings(cluster) => self.update_listings(now, &cluster),
-                Timer::Discovery(conn) => self.discovery_timeout(now, conn),
-                Timer::Probation(conn) => self.probation_timeout(now, conn),
+                Timer::Discovery(conn) => self.classify(now, conn, Trigger::DiscoveryTimeout),
+                Timer::Probation(conn) => self.classify(now, conn, Trigger::ProbationTimeout),
                 Timer::Request(conn, request) => self.request_timeout(now, conn, request),
                 Timer::Ticket(ticket) => self.ticket_timeout(now, ticket),
                 Timer::Started(ticket) => self.end_turn(ticket),
@@ -340,6 +345,11 @@ impl Broker {
         let Phase::Member(presence) = &mut self.conns.get_mut(&conn)?.phase else { return None };
         let cluster = self.clusters.get_mut(&presence.cluster)?;
         Some((presence.as_mut(), cluster))
+    }
+
+    /// Returns the effective network of a member's cluster.
+    fn effective_of(&self, conn: ConnId) -> Option<EffectiveNetwork> {
+        Some(self.clusters.get(&self.presence(conn)?.cluster)?.config.effective)
     }
 
     /// The STUN server and the relay of another server, if the node has come by way of that.

@@ -40,7 +40,10 @@ impl Broker {
             return;
         }
 
-        let Some(presence) = self.presence(conn).filter(|presence| !presence.renewing) else { return };
+        let Some(presence) = self.presence(conn).filter(|presence| !presence.certificate.is_renewing())
+        else {
+            return;
+        };
         let id = presence.id;
         let cluster = presence.cluster.clone();
         let node = presence.node;
@@ -49,7 +52,7 @@ impl Broker {
         }
 
         if let Some(presence) = self.presence_mut(conn) {
-            presence.renewing = true;
+            presence.certificate.begin_renewal();
         }
         self.outputs.push_back(Output::Renew { conn, presence: id, cluster, node });
     }
@@ -76,7 +79,7 @@ impl Broker {
 
         let Some(presence) = self.presence(conn) else { return };
         // Revision 0 nodes do not update their clock from a renewed certificate.
-        let must_rejoin = presence.is_outdated && presence.revision == 0;
+        let must_rejoin = presence.certificate.is_outdated() && presence.identity.revision() == 0;
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
         let certificate = Certificate {
             cluster: presence.cluster.clone(),
@@ -84,16 +87,14 @@ impl Broker {
             name: presence.name.clone(),
             not_before_unix_s: now_unix_s,
             not_after_unix_s,
-            capabilities: presence.capabilities.clone(),
+            capabilities: presence.certificate.capabilities().to_vec(),
         }
         .sign(&cluster.config.key);
         let stun = self.stun_access(conn, cluster, credential, presence.is_page());
         let renewal = Renewal { certificate: certificate.clone(), stun };
 
         if let Some(presence) = self.presence_mut(conn) {
-            presence.renewing = false;
-            presence.is_outdated = false;
-            presence.certificate = certificate;
+            presence.certificate.complete_renewal(certificate);
         }
         self.set_membership_timer(now, conn, not_after_unix_s);
         self.send(conn, ServerMessage::Certificate(Box::new(renewal)));
@@ -108,8 +109,8 @@ impl Broker {
     /// Handles a failed certificate renewal.
     pub(crate) fn handle_renewal_failure(&mut self, now: Instant, conn: ConnId, code: Code) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        presence.renewing = false;
-        let is_outdated = presence.is_outdated;
+        presence.certificate.cancel_renewal();
+        let is_outdated = presence.certificate.is_outdated();
 
         if code == Code::Removed {
             self.refuse(now, conn, Refusal::new(Code::Removed));
@@ -178,7 +179,7 @@ impl Broker {
             let presence = self.presence(*conn);
             let cluster = self.clusters.get(name);
             presence.zip(cluster).is_some_and(|(presence, cluster)| {
-                cluster.is_revoked(&node, presence.certificate.not_after_unix_s)
+                cluster.is_revoked(&node, presence.certificate.not_after_unix_s())
             })
         };
         if let Some(conn) = conn.filter(is_revoked) {

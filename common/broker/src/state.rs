@@ -14,7 +14,6 @@ mod pace;
 mod paths;
 mod presence;
 mod refused;
-mod relays;
 mod removals;
 mod reports;
 mod room_returns;
@@ -39,12 +38,12 @@ pub(crate) use class_counts::ClassCounts;
 pub(crate) use cluster::Cluster;
 pub(crate) use directory::{DirectoryEntry, DirectoryVersion};
 pub(crate) use leases::{Expiry, Turn};
-pub(crate) use pace::{INITIAL_WINDOW, PACE_SEQ, Pace};
+pub(crate) use pace::PACE_SEQ;
 pub(crate) use paths::PathReport;
 pub(crate) use presence::{
-    DialBackRun, Mapping, Observation, Place, Presence, Probation, Proof, RelayAllocation, Request,
+    Claims, Classification, DialBack, Identity, Liveness, MemberCertificate, Observation, Place, Presence,
+    ProbationStart, Request, Stage, TestResult,
 };
-pub(crate) use relays::RelayedPair;
 pub(crate) use reports::Report;
 pub(crate) use symptoms::{Rewrite, SilentJoin};
 

@@ -34,10 +34,14 @@ impl Broker {
         let attestation = attestation.map(|boxed| *boxed).unwrap_or_default();
         let now_unix_s = self.unix_ms(now) / 1000;
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
-        let before =
-            cluster.access.take_absent(presence.node).filter(|absent| absent.instance == presence.instance);
-        presence.ephemeral |= attestation.pass.is_some();
-        presence.access.is_returning = presence.is_unconfirmed;
+        let before = cluster
+            .access
+            .take_absent(presence.node)
+            .filter(|absent| absent.instance == presence.identity.instance());
+        if attestation.pass.is_some() {
+            presence.identity.note_pass();
+        }
+        presence.access.is_returning = presence.liveness.is_unconfirmed();
         let standing = &mut presence.access.standing;
         standing.subject = Subject::new(presence.name.as_str(), attestation.attributes);
         standing.pass = attestation.pass;
@@ -98,9 +102,9 @@ impl Broker {
         let absent = AbsentNode {
             standing: Some(Box::new(standing)),
             presence: Some(presence.id),
-            instance: presence.instance,
+            instance: presence.identity.instance(),
             is_overdue: false,
-            is_ephemeral: presence.ephemeral,
+            is_ephemeral: presence.identity.is_ephemeral(),
             has_exited,
         };
         self.remember(now, name, node, absent);

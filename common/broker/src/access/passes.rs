@@ -35,11 +35,11 @@ impl Broker {
                 .detail("cannot renew the pass because the node joined without one"));
         }
         let limited = |ms| Refusal::new(Code::RateLimited).retry_after_ms(ms);
-        if presence.renewing {
+        if presence.certificate.is_renewing() {
             return Err(limited(BUSY_RETRY_MS));
         }
         presence.access.passes.take(now).map_err(|next| limited(millis(next - now)))?;
-        presence.renewing = true;
+        presence.certificate.begin_renewal();
         let cluster = presence.cluster.clone();
         let output = Output::RenewPass { conn, cluster, node: presence.node, presence: presence.id, pass };
         self.outputs.push_back(output);
@@ -48,7 +48,7 @@ impl Broker {
 
     pub(crate) fn pass_refused(&mut self, conn: ConnId, refusal: Refusal) {
         if let Some(presence) = self.presence_mut(conn) {
-            presence.renewing = false;
+            presence.certificate.cancel_renewal();
             self.send(conn, ServerMessage::PassRefused(refusal));
         }
     }
@@ -61,7 +61,7 @@ impl Broker {
     /// Ends a presence whose certificate or pass has run out.
     pub(crate) fn membership_due(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
-        if self.pass_end(conn).is_some_and(|end| end <= presence.certificate.not_after_unix_s) {
+        if self.pass_end(conn).is_some_and(|end| end <= presence.certificate.not_after_unix_s()) {
             let name = presence.cluster.clone();
             let node = presence.node;
             self.expel(now, &name, node, Code::PassExpired);

@@ -216,9 +216,9 @@ impl Broker {
     fn unpair(&mut self, conn: ConnId, peer: NodeId) {
         let Some((own, cluster)) = self.with_cluster(conn) else { return };
         let Some(other) = cluster.members.get(&peer).and_then(|other| self.presence(*other)) else { return };
-        let asked = own.requested.intersection(&other.targeted);
+        let asked = own.introductions.tickets_to(&other.introductions);
         let tickets: Vec<TicketId> =
-            asked.chain(own.targeted.intersection(&other.requested)).copied().collect();
+            asked.chain(other.introductions.tickets_to(&own.introductions)).copied().collect();
         let output = Output::Unpair { cluster: own.cluster.clone(), presences: [own.id, other.id] };
         self.outputs.push_back(output);
         for ticket in tickets {

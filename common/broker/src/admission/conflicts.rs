@@ -21,7 +21,7 @@ use meetpoint_proto::wire::{Hello, Refusal};
 
 use crate::Broker;
 use crate::api::ConnId;
-use crate::state::{Contender, Phase, Presence, Timer};
+use crate::state::{Contender, Phase, Timer};
 
 /// How long a member has to answer: TCP can repeat a lost packet twice.
 const LIVENESS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -39,7 +39,7 @@ impl Broker {
     pub(crate) fn other_process(&self, conn: ConnId) -> Option<(ConnId, Refusal)> {
         let Phase::Admitting(joining) = &self.conns.get(&conn)?.phase else { return None };
         let member = *self.clusters.get(&joining.cluster)?.members.get(&joining.hello.node_id)?;
-        let is_other = !is_same_process(self.presence(member)?, &joining.hello);
+        let is_other = !self.presence(member)?.identity.is_same_process(&joining.hello);
         is_other.then(|| (member, key_in_use(&joining.hello)))
     }
 
@@ -57,7 +57,7 @@ impl Broker {
             );
         }
 
-        let holder = self.name_holder(joining).filter(|holder| holder.ephemeral);
+        let holder = self.name_holder(joining).filter(|holder| holder.identity.is_ephemeral());
         match holder.and_then(|holder| self.presences.get(&holder.id).copied()) {
             Some(member) => self.contend(now, conn, member, refusal),
             None => self.refuse(now, conn, refusal),
@@ -72,9 +72,7 @@ impl Broker {
             phase => phase,
         };
         let Some(presence) = self.presence_mut(member) else { return };
-        let is_first = presence.contenders.is_empty();
-        presence.contenders.push(conn);
-        if is_first {
+        if presence.liveness.add_contender(conn) {
             self.ask(now, member);
             self.timers.set(Timer::Liveness(member), Some(now + LIVENESS_TIMEOUT));
         }
@@ -84,7 +82,7 @@ impl Broker {
     pub(crate) fn contended_alive(&mut self, now: Instant, member: ConnId) {
         self.timers.set(Timer::Liveness(member), None);
         let Some(presence) = self.presence_mut(member) else { return };
-        for conn in std::mem::take(&mut presence.contenders) {
+        for conn in presence.liveness.take_contenders() {
             if let Some(Phase::Contending(contender)) = self.conns.get(&conn).map(|state| &state.phase) {
                 let refusal = contender.refusal.clone();
                 self.refuse(now, conn, refusal);
@@ -103,11 +101,6 @@ impl Broker {
             self.admit(now, conn);
         }
     }
-}
-
-fn is_same_process(member: &Presence, hello: &Hello) -> bool {
-    let is_instance = member.instance.is_some() && member.instance == hello.instance;
-    is_instance || (member.resume.is_some() && member.resume == hello.resume)
 }
 
 /// Nodes of earlier releases do not know the code, and would try again for ever.

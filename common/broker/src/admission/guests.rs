@@ -12,7 +12,7 @@ use meetpoint_proto::{Certificate, Code, PresenceId};
 
 use crate::Broker;
 use crate::api::{ConnId, Event, Output};
-use crate::state::{Conn, Mapping, Phase, Presence, Proof};
+use crate::state::{Conn, Identity, MemberCertificate, Observation, Phase, Presence};
 
 impl Broker {
     /// Begins a presence without a join.
@@ -32,7 +32,8 @@ impl Broker {
         let same_node = cluster.members.get(&member.node).copied();
         let same_name = cluster.names.holder(&member.name);
         // A name may have passed to another node. The newest certificate tells whose it is.
-        let made = |conn: ConnId| self.presence(conn).map(|presence| presence.certificate.not_before_unix_s);
+        let made =
+            |conn: ConnId| self.presence(conn).map(|presence| presence.certificate.text().not_before_unix_s);
         let is_outdated = same_name.filter(|_| same_name != same_node).and_then(made);
         if is_outdated.is_some_and(|made_s| made_s > member.not_before_unix_s) {
             return self.turn_away(conn, Code::NameTaken);
@@ -41,8 +42,10 @@ impl Broker {
             self.close(now, old, Refusal::new(Code::Replaced));
         }
         let who = (member.cluster.clone(), member.node, member.name.clone());
-        let mut presence = Presence::new(now, id, who, certificate, source.ip());
-        presence.observed.push_back(Mapping { addr: source, proof: Proof::Untried });
+        let certificate = MemberCertificate::new(certificate, Vec::new());
+        let mut presence = Presence::new(now, id, who, Identity::guest(source.ip()), certificate);
+        presence.addresses.observe(source, Observation::Private);
+
         self.presences.insert(id, conn);
         self.sources.enter(source.ip());
         let phase = Phase::Member(Box::new(presence));

@@ -28,16 +28,17 @@ use meetpoint_proto::wire::{
     Refusal, ServerMessage, TAKES_PEER_NOTICE, Welcome,
 };
 use meetpoint_proto::{
-    Capability, Certificate, ClusterName, Code, EffectiveNetwork, NodeName, PresenceId, PublicKey, addr,
+    Capability, Certificate, ClusterName, Code, EffectiveNetwork, NodeName, PresenceId, PublicKey,
 };
 
 use crate::access::passes::check_length;
-use crate::admission::rules::{AdmissionResult, Claims};
+use crate::admission::rules::AdmissionResult;
 use crate::api::{
     AdmissionProof, AdmitRequest, ClusterConfig, ConnId, Event, Output, SecretProof, StunCredential,
     TokenProof,
 };
-use crate::state::{Cluster, Joining, Phase, Presence, Rights, Timer};
+use crate::classification::Trigger;
+use crate::state::{Claims, Cluster, Identity, Joining, MemberCertificate, Phase, Presence, Rights, Timer};
 use crate::{Broker, millis};
 
 /// The retry delay for a node that is awaiting approval.
@@ -458,8 +459,8 @@ impl Broker {
         self.close_replaced_sessions(now, &joining);
         self.send(conn, ServerMessage::Welcome(Box::new(welcome)));
 
-        let resume = resume_token.or(joining.hello.resume);
-        let presence = Presence { resume, ..new_presence(now, *joining, source.ip(), certificate) };
+        let identity = Identity::from_hello(&joining.hello, source.ip(), resume_token);
+        let presence = new_presence(now, *joining, identity, certificate);
         self.start_session(now, conn, presence, &result);
 
         if needs_credential {
@@ -528,7 +529,7 @@ impl Broker {
         }
         if cluster.subscribers.len() < self.limits.subscribers {
             cluster.subscribers.insert(conn);
-        } else if presence.revision < TAKES_PEER_NOTICE {
+        } else if !presence.supports(TAKES_PEER_NOTICE) {
             // Older nodes do not report whether they still have peers from an earlier session, so
             // assume that they do.
             cluster.removals.with_peers.insert(conn);
@@ -545,10 +546,8 @@ impl Broker {
             name: presence.name.clone(),
         }));
 
-        let until_unix_s = presence.certificate.not_after_unix_s;
+        let until_unix_s = presence.certificate.not_after_unix_s();
         if let Some(state) = self.conns.get_mut(&conn) {
-            presence.is_inside =
-                !addr::is_public(presence.local_ip) && state.source.ip() == presence.local_ip;
             state.phase = Phase::Member(Box::new(presence));
             self.sources.enter(state.source.ip());
         }
@@ -563,13 +562,12 @@ impl Broker {
         self.send_directory(conn);
         self.plan_lag_search(now, &name);
 
-        // If the class is already known, `apply_admission_result` announces the node along with its
-        // class.
+        // If the class is already known, the classification announces the node along with it.
         if result.class().is_none() {
             self.announce(conn);
         }
         self.ask(now, conn);
-        self.apply_admission_result(now, conn, result);
+        self.classify(now, conn, Trigger::Joined(*result));
         self.refresh_member_relay(now, conn);
         self.retry_waiting_for(now, conn);
     }
@@ -682,16 +680,14 @@ fn welcome_certificate(
 }
 
 /// Creates the session state for a node that has completed the handshake.
-fn new_presence(now: Instant, joining: Joining, source: IpAddr, certificate: CertificateText) -> Presence {
-    let member = (joining.cluster, joining.hello.node_id, joining.name);
-    Presence {
-        ephemeral: joining.hello.ephemeral,
-        instance: joining.hello.instance,
-        declared: joining.hello.declared,
-        node_addr: joining.hello.node_addr,
-        capabilities: joining.capabilities,
-        revision: joining.hello.revision,
-        page_ip: joining.hello.page.then_some(source),
-        ..Presence::new(now, joining.presence, member, certificate, joining.hello.local_ip)
-    }
+fn new_presence(
+    now: Instant,
+    joining: Joining,
+    identity: Identity,
+    certificate: CertificateText,
+) -> Presence {
+    let keys = (joining.cluster, joining.hello.node_id, joining.name);
+    let certificate = MemberCertificate::new(certificate, joining.capabilities);
+
+    Presence::new(now, joining.presence, keys, identity, certificate)
 }

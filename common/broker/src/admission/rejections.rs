@@ -43,9 +43,10 @@ impl Broker {
             Phase::Member(_) if refusal.code == Code::Removed => return,
             Phase::Challenged(joining) | Phase::Admitting(joining) => of_joining(joining),
             Phase::Contending(contender) => of_joining(&contender.joining),
-            Phase::Member(presence) => {
-                (presence.cluster.clone(), (presence.node, presence.name.clone(), presence.ephemeral))
-            }
+            Phase::Member(presence) => (
+                presence.cluster.clone(),
+                (presence.node, presence.name.clone(), presence.identity.is_ephemeral()),
+            ),
         };
         self.note_refused(now, conn, &cluster, node, refusal);
 

@@ -1,320 +1,509 @@
-//! Determines a member's network class using STUN.
+//! The state machine that classifies a member, and upgrades it from private to public.
 //!
-//! After observing a member's address, the broker tests whether the address is publicly reachable.
-//! The test is a *dial-back*: a nonce sent to the member from an address it has never contacted.
+//! Every transition starts in [`Broker::classify`], and only `assign_class` changes a class. The
+//! decisions come from two tables in `meetpoint_proto::rules`. The admission table either admits a
+//! node with a class, rejects it, or requires *discovery*. The discovery table then derives the
+//! class from the node's observed address and from a *dial-back*, which is a nonce sent to the node
+//! from an address that it has never contacted.
 //!
-//! A successful test only applies to the address that was tested, so each nonce is stored with its
-//! destination. If the member's address changes, its class is downgraded until the new address
-//! passes the test.
+//! # States
+//!
+//! The states are the variants of [`Stage`]. The admission table is evaluated when the node joins,
+//! and again whenever the cluster's network or the node's address changes.
+//!
+//! ```text
+//!                 ┌──────────┐
+//!  join ─────────▶│ Inactive │◀──── from any state: the table admits or rejects the node
+//!                 └────┬─────┘
+//!                      │ the table requires discovery
+//!                      ▼
+//!             ┌─────────────────┐
+//!             │ AwaitingAddress │── timeout: Unreachable, or the node fails the rules
+//!             └────────┬────────┘
+//!                      │ an address is observed
+//!                      ▼
+//!                 ┌──────────┐      an address is untested, or a retest is due      ┌─────────┐
+//!                 │ Observed │─────────────────────────────────────────────────────▶│ Testing │
+//!                 │          │◀─────────────────────────────────────────────────────│         │
+//!                 └──────────┘  the dial-back arrives or times out: assign a class  └─────────┘
+//! ```
+//!
+//! Discovery skips `AwaitingAddress` if the node already has an observed address. It starts over if
+//! the cluster's network changes, or if the table requires it on different terms.
+//!
+//! # Upgrades and downgrades
+//!
+//! When a cluster becomes effectively PUBLIC, [`Trigger::NetworkChanged`] starts discovery for its
+//! members. A member keeps its class until `conclude` assigns another:
+//!
+//! ```text
+//!                    a dial-back arrives                     unsolicited connection
+//!  Private or      ──────────────────────▶                 ─────────────────────────▶
+//!  PublicUndefined                         PublicReachable                            PublicOpen
+//!                  ◀──────────────────────                 ◀─────────────────────────
+//!        ▲            no proof remains                         an address changes          │
+//!        └─────────────────────────────────────────────────────────────────────────────────┘
+//!                                         no proof remains
+//! ```
+//!
+//! A proof only applies to the address that was tested. It is lost if that address changes, or if a
+//! retest does not succeed. A node that declares itself PUBLIC starts as `PublicReachable` and
+//! stays `Inactive`.
+//!
+//! # Probation
+//!
+//! Probation is a deadline that can run in any state. The member stays connected and keeps its
+//! paths and requests, but is rejected if it does not satisfy the rules by then. Probation starts
+//! if the admission table rejects an existing member, if a change to the cluster restarts its
+//! discovery, or if it must prove that it is reachable. A member that fails discovery while it is
+//! not on probation, and need not prove its reachability, is rejected immediately.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::id::DialBackNonce;
-use meetpoint_proto::rules::{self, Discovery, Found, StunOutcome};
-use meetpoint_proto::wire::{MAX_HOST_CANDIDATES, Refusal, ServerMessage};
-use meetpoint_proto::{ClusterName, Code, Evidence, TicketId};
+use meetpoint_proto::rules::{self, Admission, Discovery, Found, StunOutcome};
+use meetpoint_proto::wire::{Refusal, ServerMessage};
+use meetpoint_proto::{Code, Evidence, NetworkClass, Reachability, TicketId};
 
+use super::witnesses::Delivery;
 use crate::Broker;
+use crate::admission::rules::AdmissionResult;
 use crate::api::{ConnId, Event, Output};
-use crate::state::{DialBackRun, Proof, Timer};
+use crate::state::{Classification, DialBack, ProbationStart, Stage, TestResult, Timer};
 
-/// Assumed until the round trip is measured: a slow path.
+/// The round-trip time that is assumed until it has been measured. It is that of a slow path.
 const UNKNOWN_RTT: Duration = Duration::from_millis(400);
 
+/// An input of the state machine.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Trigger {
+    /// The session has started, with this result from the admission table.
+    Joined(AdmissionResult),
+    /// The cluster's effective network has changed.
+    NetworkChanged,
+    /// The cluster's `admit_relayed` setting has changed.
+    AdmitRelayedChanged,
+    /// An observed or port-mapped address has changed. If the new address `is_more_reliable` than
+    /// the one that it replaces, it is tested without waiting for the dial-back interval.
+    AddressChanged { is_more_reliable: bool },
+    /// A dormant member that has an observed address has woken up.
+    WokeUp,
+    /// The member has received a dial-back.
+    DialBackArrived(DialBackNonce),
+    /// The member has reported that the loss of this dial-back would prove nothing.
+    DialBackInconclusive(DialBackNonce),
+    /// The cluster has a new sender for dial-backs.
+    WitnessAvailable,
+    /// The member has reported that the first check of a ticket arrived unsolicited.
+    UnsolicitedCheck(TicketId),
+    /// A peer has found a direct path, using a ticket in which the member was passive.
+    ReachedByPeer(TicketId),
+    /// A peer has failed to reach the member, although it counts as reachable.
+    NotReachedByPeer,
+    /// An observation or a dial-back is overdue, or the next dial-back may be sent.
+    DiscoveryTimeout,
+    /// The probation period has ended.
+    ProbationTimeout,
+}
+
 impl Broker {
-    /// Begins the discovery, or continues it.
-    pub(crate) fn discover(&mut self, now: Instant, conn: ConnId, discovery: Discovery, row: &'static str) {
+    /// Advances the classification of a member.
+    pub(crate) fn classify(&mut self, now: Instant, conn: ConnId, trigger: Trigger) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        if presence.discovery == Some(discovery) {
-            return self.go_on(now, conn);
+        let state = &mut presence.classification;
+
+        match trigger {
+            Trigger::Joined(result) => self.apply_result(now, conn, &result),
+            Trigger::NetworkChanged => {
+                state.stop_discovery();
+                presence.addresses.clear_observed();
+                self.send_cluster(conn);
+                self.refresh_member_relay(now, conn);
+                self.reevaluate(now, conn, ProbationStart::Now);
+            }
+            Trigger::AdmitRelayedChanged => {
+                // A node that must prove its reachability is never admitted as a relayed node.
+                let may_relay = state.discovery().is_some_and(|discovery| !discovery.must_prove);
+                if may_relay && (state.is_relayed() || state.is_on_probation()) {
+                    state.stop_discovery();
+                    self.reevaluate(now, conn, ProbationStart::Now);
+                }
+            }
+            Trigger::AddressChanged { is_more_reliable } => {
+                state.forget_openness();
+                if is_more_reliable {
+                    state.reset_test_interval();
+                }
+                self.reevaluate(now, conn, ProbationStart::FirstFailure);
+            }
+            Trigger::WokeUp => self.reevaluate(now, conn, ProbationStart::FirstFailure),
+            Trigger::DialBackArrived(nonce) => self.pass_test(now, conn, nonce),
+            Trigger::DialBackInconclusive(nonce) => state.mark_inconclusive(nonce),
+            Trigger::WitnessAvailable => {
+                if !presence.addresses.has_proof() {
+                    presence.addresses.reset_tests();
+                    self.advance(now, conn);
+                }
+            }
+            Trigger::UnsolicitedCheck(ticket) => {
+                state.note_unsolicited_check(ticket);
+                self.upgrade_to_open(now, conn);
+            }
+            Trigger::ReachedByPeer(ticket) => {
+                state.note_reached(ticket);
+                self.upgrade_to_open(now, conn);
+            }
+            Trigger::NotReachedByPeer => {
+                if presence.addresses.has_proof() {
+                    state.schedule_retest(Some(now));
+                    self.advance(now, conn);
+                }
+            }
+            Trigger::DiscoveryTimeout => self.discovery_timeout(now, conn),
+            Trigger::ProbationTimeout => self.probation_timeout(now, conn),
         }
-        presence.discovery = Some(discovery);
-        presence.dial_back = None;
-        let is_new = presence.observed.is_empty();
-        if discovery.must_prove {
-            self.require_reachability_proof(now, conn);
-            if is_new {
-                self.settle(conn, Found::new(discovery.answered, Evidence::Observed), row);
+    }
+
+    /// Applies a result from the admission table immediately, with no grace period.
+    fn apply_result(&mut self, now: Instant, conn: ConnId, result: &AdmissionResult) {
+        match result.verdict {
+            Admission::Admit { class, evidence } => {
+                self.stop_discovery(conn);
+                self.end_probation(conn);
+
+                let Some(presence) = self.presence(conn) else { return };
+                let is_open = class == NetworkClass::PublicReachable && presence.classification.is_open();
+                let class = if is_open { NetworkClass::PublicOpen } else { class };
+                self.assign_class(conn, Found { class, evidence, relayed: presence.is_page() }, result.row);
+                self.review_witness(now, conn);
+            }
+            Admission::Discover(discovery) => self.discover(now, conn, discovery, result.row),
+            Admission::Reject(code) => self.refuse(now, conn, Refusal::new(code)),
+        }
+    }
+
+    /// Evaluates the admission table for an existing member. A member that fails the rules is put
+    /// on probation instead of being rejected.
+    fn reevaluate(&mut self, now: Instant, conn: ConnId, start: ProbationStart) {
+        let Some(result) = self.evaluate_admission(conn) else { return };
+
+        match result.verdict {
+            Admission::Reject(code) => {
+                self.stop_discovery(conn);
+                self.begin_probation(now, conn, start);
+                self.report_failure(conn, code, result.row);
+            }
+            Admission::Discover(discovery) => {
+                let is_new =
+                    self.classification(conn).is_some_and(|state| state.discovery() != Some(discovery));
+                if is_new && start == ProbationStart::Now {
+                    self.begin_probation(now, conn, start);
+                }
+                self.apply_result(now, conn, &result);
+            }
+            Admission::Admit { .. } => self.apply_result(now, conn, &result),
+        }
+
+        self.resend_if_reachability_changed(conn, result.row);
+    }
+
+    /// Starts or continues discovery.
+    fn discover(&mut self, now: Instant, conn: ConnId, discovery: Discovery, row: &'static str) {
+        let Some(presence) = self.presence_mut(conn) else { return };
+        let is_observed = presence.addresses.is_observed();
+        let is_new = presence.classification.discover(discovery, is_observed);
+
+        if is_new && discovery.must_prove {
+            self.begin_probation(now, conn, ProbationStart::FirstFailure);
+            if !is_observed {
+                self.assign_class(conn, Found::new(discovery.answered, Evidence::Observed), row);
             }
         }
-        if is_new {
+
+        if is_new && !is_observed {
             self.timers.set(Timer::Discovery(conn), Some(now + self.limits.observation_timeout));
         } else {
-            self.go_on(now, conn);
+            self.advance(now, conn);
         }
     }
 
-    /// Stops classifying this member by STUN.
-    pub(crate) fn stop_discovery(&mut self, conn: ConnId) {
+    fn stop_discovery(&mut self, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        presence.discovery = None;
-        presence.claimed = None;
-        presence.dial_back = None;
+
+        presence.classification.stop_discovery();
+        presence.addresses.drop_claim();
         self.timers.set(Timer::Discovery(conn), None);
     }
 
-    /// Takes the class back if its proof is lost, and sends a dial-back to the next address that had none.
-    fn go_on(&mut self, now: Instant, conn: ConnId) {
-        let Some(presence) = self.presence(conn).filter(|presence| !presence.is_dormant) else { return };
-        if presence.proven_reachable() && !presence.has_proof() {
+    /// Downgrades a member that has lost its proof, and then starts or schedules its next test.
+    fn advance(&mut self, now: Instant, conn: ConnId) {
+        let Some(presence) = self.presence(conn) else { return };
+        if presence.liveness.is_dormant() {
+            return;
+        }
+        if presence.classification.is_proven() && !presence.addresses.has_proof() {
             self.conclude(now, conn);
         }
+
         let Some(presence) = self.presence(conn) else { return };
-        let with = |proof| presence.reachable_at().find(|mapping| mapping.proof == proof);
-        let review_at = presence.review_at.filter(|_| presence.dial_back.is_none());
-        match (with(Proof::Untried), with(Proof::Given).zip(review_at)) {
-            (Some(untried), _) => self.dial_back(now, conn, untried.addr),
-            (None, Some((proven, at))) if at <= now => self.dial_back(now, conn, proven.addr),
-            (None, Some((_, at))) => self.timers.set(Timer::Discovery(conn), Some(at)),
-            (None, None) => {}
+        if let Some(untested) = presence.addresses.first_with(TestResult::Untested) {
+            return self.begin_test(now, conn, untested);
         }
-    }
 
-    /// A node that counts as reachable was not reached: its proof is repeated now.
-    pub(crate) fn doubt_proof(&mut self, now: Instant, conn: ConnId) {
-        let Some(presence) = self.presence_mut(conn).filter(|presence| presence.has_proof()) else { return };
-        presence.review_at = Some(now);
-        self.go_on(now, conn);
-    }
-
-    /// There is a new witness: the members that are not proven to be reachable get another dial-back.
-    pub(crate) fn repeat_missing_proofs(&mut self, now: Instant, cluster: &ClusterName) {
-        let members = self.clusters.get(cluster).into_iter().flat_map(|cluster| cluster.members.values());
-        for conn in members.copied().collect::<Vec<ConnId>>() {
-            let Some(presence) = self.presence_mut(conn).filter(|presence| !presence.has_proof()) else {
-                continue;
-            };
-            for mapping in presence.observed.iter_mut().chain(&mut presence.mapped) {
-                mapping.proof = Proof::Untried;
+        if !presence.classification.is_testing()
+            && let Some(proven) = presence.addresses.first_with(TestResult::Passed)
+            && let Some(retest_at) = presence.classification.retest_at()
+        {
+            if retest_at <= now {
+                self.begin_test(now, conn, proven);
+            } else {
+                self.timers.set(Timer::Discovery(conn), Some(retest_at));
             }
-            self.go_on(now, conn);
         }
     }
 
-    /// Has a dial-back sent, when its turn has come.
-    fn dial_back(&mut self, now: Instant, conn: ConnId, to: SocketAddr) {
+    /// Moves from `Observed` to `Testing` by sending a dial-back, unless the last was too recent.
+    fn begin_test(&mut self, now: Instant, conn: ConnId, to: SocketAddr) {
         let nonce = DialBackNonce::from_bytes(self.random());
-        let (interval, timeout) = (self.limits.dial_back_interval, self.limits.dial_back_timeout);
+        let dial_back = DialBack { nonce, to, is_conclusive: true };
+        let interval = self.limits.dial_back_interval;
+
         let Some(presence) = self.presence_mut(conn) else { return };
-        if presence.discovery.is_none() || presence.dial_back.is_some() {
+        if !matches!(presence.classification.stage(), Stage::Observed(_)) {
             return;
         }
-        let next = presence.last_dial_back.map_or(now, |last| last + interval);
-        // A router's mapped address becomes known just after the first dial-back, and is more likely to be reachable. So
-        // one such address does not wait for the interval.
-        let hurries = !presence.has_hurried && presence.mapped().any(|mapping| mapping.addr == to);
-        if next > now && !hurries {
-            self.timers.set(Timer::Discovery(conn), Some(next));
-            return;
+
+        let is_port_mapped = presence.addresses.mapped().any(|addr| addr == to);
+        if let Err(earliest) = presence.classification.begin_test(now, dial_back, interval, is_port_mapped) {
+            return self.timers.set(Timer::Discovery(conn), Some(earliest));
         }
-        // The dial-back has to reach the node, and the node's message the server.
-        let timeout = timeout + presence.ping.rtt.unwrap_or(UNKNOWN_RTT) * 2;
-        presence.has_hurried |= next > now;
-        presence.last_dial_back = Some(now);
-        let run = DialBackRun { nonce, to, is_conclusive: true };
-        presence.dial_back = Some(Box::new(run));
-        presence.review_at = None;
-        if self.send_dial_back(conn, run) {
-            self.timers.set(Timer::Discovery(conn), Some(now + timeout));
-        } else {
-            // Without a second address or a witness the server can prove nothing, so there is nothing to wait for.
-            self.dial_back_inconclusive(conn, nonce);
+
+        // The dial-back has to reach the node, and the node's confirmation has to reach the server.
+        let round_trips = presence.liveness.rtt().unwrap_or(UNKNOWN_RTT) * 2;
+        let deadline = now + self.limits.dial_back_timeout + round_trips;
+
+        let delivery = self.send_dial_back(conn, dial_back);
+        if delivery != Delivery::Conclusive {
+            self.classify(now, conn, Trigger::DialBackInconclusive(nonce));
+        }
+        if delivery == Delivery::NoSender {
             self.discovery_timeout(now, conn);
+        } else {
+            self.timers.set(Timer::Discovery(conn), Some(deadline));
         }
     }
 
-    /// A node has received a dial-back. It proves the address to which the dial-back was sent, if the node still has it.
-    pub(crate) fn dial_back_seen(&mut self, now: Instant, conn: ConnId, nonce: DialBackNonce) {
-        let review_at = now + self.limits.proof_review;
+    /// Moves from `Testing` to `Observed` after the dial-back has arrived. This upgrades the member
+    /// if it still has the tested address.
+    fn pass_test(&mut self, now: Instant, conn: ConnId, nonce: DialBackNonce) {
+        let retest_at = now + self.limits.proof_review;
         let Some(presence) = self.presence_mut(conn) else { return };
-        let Some(run) = presence.dial_back.take_if(|run| run.nonce == nonce) else { return };
-        let is_first =
-            presence.reachable_at().any(|known| known.addr == run.to && known.proof != Proof::Given);
-        presence.review_at = is_first.then_some(review_at);
+        let Some(dial_back) = presence.classification.end_test(nonce) else { return };
+
+        let is_first_proof = presence.addresses.is_unproven(dial_back.to);
+        presence.classification.schedule_retest(is_first_proof.then_some(retest_at));
+        presence.addresses.record_test(dial_back.to, TestResult::Passed);
         self.timers.set(Timer::Discovery(conn), None);
-        self.note_proof(conn, run.to, Proof::Given);
+
         self.conclude(now, conn);
-        self.go_on(now, conn);
+        self.advance(now, conn);
     }
 
-    /// Records that the node must not be blamed if this dial-back ends without a proof. Another
-    /// witness may still provide one.
-    pub(crate) fn dial_back_inconclusive(&mut self, conn: ConnId, nonce: DialBackNonce) {
-        let run = self.presence_mut(conn).and_then(|presence| presence.dial_back.as_mut());
-        if let Some(run) = run.filter(|run| run.nonce == nonce) {
-            run.is_conclusive = false;
-        }
-    }
-
-    fn note_proof(&mut self, conn: ConnId, to: SocketAddr, proof: Proof) {
+    fn discovery_timeout(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        for mapping in presence.observed.iter_mut().chain(&mut presence.mapped) {
-            if mapping.addr == to {
-                mapping.proof = proof;
-            }
-        }
-    }
+        presence.addresses.drop_claim();
 
-    /// There was no Binding or no dial-back in time, or the next dial-back is due.
-    pub(crate) fn discovery_timeout(&mut self, now: Instant, conn: ConnId) {
-        let Some(presence) = self.presence_mut(conn) else { return };
-        presence.claimed = None;
+        match presence.classification.stage() {
+            Stage::AwaitingAddress(_) => self.conclude(now, conn),
+            Stage::Inactive | Stage::Observed(_) => self.advance(now, conn),
+            Stage::Testing(_, dial_back) => {
+                let DialBack { nonce, to, is_conclusive } = **dial_back;
+                let result = if is_conclusive { TestResult::Failed } else { TestResult::Inconclusive };
+                presence.classification.end_test(nonce);
+                presence.addresses.record_test(to, result);
 
-        match presence.dial_back.take() {
-            Some(run) => {
-                let proof = if run.is_conclusive { Proof::Missing } else { Proof::Untestable };
-                self.note_proof(conn, run.to, proof);
                 self.conclude(now, conn);
-                self.go_on(now, conn);
+                self.advance(now, conn);
             }
-            None if presence.observed.is_empty() => self.conclude(now, conn),
-            None => self.go_on(now, conn),
         }
     }
 
-    /// The member's class by the current evidence, and the row that decides.
-    pub(crate) fn discovered(
-        &self,
-        conn: ConnId,
-        discovery: Discovery,
-    ) -> (&'static str, Result<Found, Code>) {
+    /// Upgrades a reachable member to `PublicOpen` once both nodes of a ticket have reported it, in
+    /// either order. Two nodes could agree on a lie, but `PublicOpen` grants no more permissions
+    /// than `PublicReachable`.
+    fn upgrade_to_open(&mut self, now: Instant, conn: ConnId) {
+        let Some(presence) = self.presence_mut(conn) else { return };
+        let state = &mut presence.classification;
+
+        if state.is_declared_public() && state.confirm_openness() {
+            self.reevaluate(now, conn, ProbationStart::FirstFailure);
+        } else if state.is_proven() && presence.addresses.has_proof() && state.confirm_openness() {
+            self.conclude(now, conn);
+        }
+    }
+
+    /// Assigns the class that follows from the current evidence, which may be an upgrade or a
+    /// downgrade.
+    fn conclude(&mut self, now: Instant, conn: ConnId) {
+        let Some(discovery) = self.classification(conn).and_then(Classification::discovery) else { return };
+
+        match self.evaluate_discovery(conn, discovery) {
+            (row, Ok(found)) => {
+                self.end_probation(conn);
+                self.assign_class(conn, found, row);
+            }
+            (row, Err(code)) => self.fail_discovery(now, conn, discovery, (code, row)),
+        }
+
+        self.review_witness(now, conn);
+    }
+
+    /// Evaluates the discovery table. Returns the name of the matching row and its result.
+    fn evaluate_discovery(&self, conn: ConnId, discovery: Discovery) -> (&'static str, Result<Found, Code>) {
         let Some(presence) = self.presence(conn) else { return ("stun/no-answer", Err(Code::Unreachable)) };
-        let outcome = match presence.observed.is_empty() {
-            true => StunOutcome::NoAnswer,
-            false if presence.has_proof() && presence.is_open => StunOutcome::Unsolicited,
-            false if presence.has_proof() => StunOutcome::Proven,
-            false if discovery.must_prove && presence.is_untestable() => StunOutcome::Untested,
-            false => StunOutcome::Answered,
+        let addresses = &presence.addresses;
+
+        let outcome = if !addresses.is_observed() {
+            StunOutcome::NoAnswer
+        } else if addresses.has_proof() && presence.classification.is_open() {
+            StunOutcome::Unsolicited
+        } else if addresses.has_proof() {
+            StunOutcome::Proven
+        } else if discovery.must_prove && addresses.first_with(TestResult::Inconclusive).is_some() {
+            StunOutcome::Untested
+        } else {
+            StunOutcome::Answered
         };
-        let cluster = self.clusters.get(&presence.cluster);
-        let admit_relayed = cluster.is_some_and(|cluster| cluster.config.admit_relayed);
+
+        let admit_relayed = self.cluster_of(conn).is_some_and(|cluster| cluster.config.admit_relayed);
         let (row, found) = rules::refine(discovery, outcome, admit_relayed);
         (row.name, found)
     }
 
-    /// Sets the class by the discovery's result. A member that fails is refused, or tried again while it is on probation.
-    fn conclude(&mut self, now: Instant, conn: ConnId) {
-        let Some(discovery) = self.presence(conn).and_then(|presence| presence.discovery) else { return };
-        match self.discovered(conn, discovery) {
-            (row, Ok(found)) => {
-                self.end_probation(conn);
-                self.settle(conn, found, row);
-            }
-            (row, Err(code)) => self.failed(now, conn, discovery, (code, row)),
-        }
-        self.review_witness(now, conn);
-    }
-
-    fn failed(
+    /// Rejects a member that has failed discovery, or tests it again if it is on probation.
+    fn fail_discovery(
         &mut self,
         now: Instant,
         conn: ConnId,
         discovery: Discovery,
         (code, row): (Code, &'static str),
     ) {
-        let interval = self.limits.dial_back_interval;
         if discovery.must_prove {
-            self.require_reachability_proof(now, conn);
+            self.begin_probation(now, conn, ProbationStart::FirstFailure);
         }
-        let Some(presence) = self.presence_mut(conn) else { return };
-        if presence.probation.is_none() {
+        if self.classification(conn).is_some_and(|state| !state.is_on_probation()) {
             return self.refuse(now, conn, Refusal::new(code));
         }
-        self.report_probation(conn, (code, row));
+        self.report_failure(conn, code, row);
+
         let Some(presence) = self.presence_mut(conn) else { return };
-        if presence.observed.is_empty() {
+        if !presence.addresses.is_observed() {
             return;
         }
+
         // Every address is tested once before any is tested again.
-        if presence.reachable_at().all(|mapping| mapping.proof != Proof::Untried) {
-            for mapping in presence.observed.iter_mut().chain(&mut presence.mapped) {
-                mapping.proof = Proof::Untried;
-            }
+        if presence.addresses.first_with(TestResult::Untested).is_none() {
+            presence.addresses.reset_tests();
         }
-        let known = presence.class;
-        self.timers.set(Timer::Discovery(conn), Some(now + interval));
-        let answered = Found::new(discovery.answered, Evidence::Observed);
-        if known != Some(answered) {
-            self.settle(conn, answered, row);
+        let previous = presence.classification.found();
+        self.timers.set(Timer::Discovery(conn), Some(now + self.limits.dial_back_interval));
+
+        let unproven = Found::new(discovery.answered, Evidence::Observed);
+        if previous != Some(unproven) {
+            self.assign_class(conn, unproven, row);
         }
     }
 
-    /// A member says that the first check of a ticket came from an address to which it had sent nothing.
-    pub(crate) fn unsolicited(&mut self, now: Instant, conn: ConnId, ticket: TicketId) {
-        if let Some(presence) = self.presence_mut(conn) {
-            presence.unsolicited = Some(ticket);
-            self.review_openness(now, conn);
-        }
-    }
-
-    /// Makes a reachable member PublicOpen if both sides of a ticket say so: the member, that the first check came
-    /// unsolicited, and the peer, that there is a direct path. Either may say it first. Two nodes that agree on a lie get the
-    /// class too, and gain nothing by it: PublicOpen grants nothing beyond PublicReachable.
-    pub(crate) fn review_openness(&mut self, now: Instant, conn: ConnId) {
+    /// Sets a member's class and sends it to the member. Its peers are notified if it has changed.
+    fn assign_class(&mut self, conn: ConnId, found: Found, row: &'static str) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        let is_met = presence.reached_by.is_some() && presence.reached_by == presence.unsolicited;
-        if !is_met || presence.is_open {
-            return;
-        }
-
-        if presence.is_declared_public() {
-            presence.is_open = true;
-            self.handle_mapping_change(now, conn);
-        } else if presence.proven_reachable() && presence.has_proof() {
-            presence.is_open = true;
-            self.conclude(now, conn);
-        }
-    }
-
-    /// Sets a member's class, and tells the member and, if it is news, its peers.
-    pub(crate) fn settle(&mut self, conn: ConnId, found: Found, row: &'static str) {
-        let Some(presence) = self.presence_mut(conn) else { return };
-        let former = presence.class.replace(found);
-        let is_news = former != Some(found);
-        presence.reported_reachability = presence.reachability();
-        let observed = presence.mappings().next();
         let Found { class, evidence, relayed } = found;
-        let (cluster, node) = (presence.cluster.clone(), presence.node);
-        self.class_counts.replace(former, Some(found));
+
+        let reachability = Reachability::of(class, relayed, presence.addresses.observed());
+        let previous = presence.classification.assign(found, reachability);
+        let observed = presence.addresses.observed().next();
+        let cluster = presence.cluster.clone();
+        let event =
+            Event::Classified { cluster, node: presence.node, class, evidence, observed, relayed, row };
+
+        self.class_counts.replace(previous, Some(found));
         self.send(conn, ServerMessage::Classified { class, evidence, observed, relayed });
-        let event = Event::Classified { cluster, node, class, evidence, observed, relayed, row };
         self.outputs.push_back(Output::Event(event));
-        if is_news {
+        if previous != Some(found) {
             self.announce(conn);
         }
     }
 
-    /// A node tells its own addresses and those that its router has mapped. Private and loopback ones are accepted; public
-    /// ones only if the node is observed at their IP. For mapped ones that may become true later.
-    pub(crate) fn candidates(
-        &mut self,
-        now: Instant,
-        conn: ConnId,
-        hosts: Vec<SocketAddr>,
-        mapped: Vec<SocketAddr>,
-    ) {
-        let Some(presence) = self.presence_mut(conn) else { return };
-        presence.has_ipv6 = hosts.iter().any(|host| host.is_ipv6() && addr::is_public(host.ip()));
-        let has_mapped_anew = presence.take_mapped(mapped);
-        let fits = |addr: &SocketAddr| {
-            addr.port() != 0
-                && match addr::classify(addr.ip()) {
-                    AddressClass::Loopback | AddressClass::Private => true,
-                    AddressClass::Public => presence.has_observed(addr.ip()),
-                    AddressClass::Special => false,
-                }
-        };
-        let hosts: Vec<SocketAddr> =
-            hosts.into_iter().map(addr::unmap).filter(fits).take(MAX_HOST_CANDIDATES).collect();
-        presence.hosts = hosts;
-        presence.hosts.shrink_to_fit();
-        self.unmute(conn);
-        if has_mapped_anew {
-            self.handle_mapping_change(now, conn);
+    /// Resends a member's class if its reachability has changed. Does nothing during a test, since
+    /// the member is reclassified afterward.
+    fn resend_if_reachability_changed(&mut self, conn: ConnId, row: &'static str) {
+        let Some(presence) = self.presence(conn) else { return };
+        let state = &presence.classification;
+
+        if let Some((found, reachability)) = state.found().zip(presence.reachability())
+            && !state.is_testing()
+            && state.differs_from(reachability)
+        {
+            self.assign_class(conn, found, row);
         }
-        self.retry_own_requests(now, conn);
-        self.retry_waiting_for(now, conn);
+    }
+
+    /// Puts a member on probation and wakes it if it is dormant.
+    fn begin_probation(&mut self, now: Instant, conn: ConnId, start: ProbationStart) {
+        let until = now + self.limits.probation;
+        let Some(presence) = self.presence_mut(conn) else { return };
+
+        let deadline = presence.classification.begin_probation(until, start);
+        self.timers.set(Timer::Probation(conn), Some(deadline));
+        self.wake(now, conn);
+    }
+
+    /// Emits an event when a member on probation first fails the rules, or when the reason changes.
+    fn report_failure(&mut self, conn: ConnId, code: Code, row: &'static str) {
+        let Some(presence) = self.presence_mut(conn) else { return };
+
+        if presence.classification.note_failure(code) {
+            let event =
+                Event::OnProbation { cluster: presence.cluster.clone(), node: presence.node, code, row };
+            self.outputs.push_back(Output::Event(event));
+        }
+    }
+
+    fn end_probation(&mut self, conn: ConnId) {
+        if let Some(presence) = self.presence_mut(conn) {
+            presence.classification.end_probation();
+            self.timers.set(Timer::Probation(conn), None);
+        }
+    }
+
+    /// Accepts or rejects a member when its probation period ends.
+    fn probation_timeout(&mut self, now: Instant, conn: ConnId) {
+        let Some(result) = self.evaluate_admission(conn) else { return };
+        let Admission::Discover(discovery) = result.verdict else {
+            return self.apply_result(now, conn, &result);
+        };
+
+        match self.evaluate_discovery(conn, discovery) {
+            (row, Ok(found)) => {
+                self.end_probation(conn);
+                self.assign_class(conn, found, row);
+            }
+            (_, Err(code)) => {
+                let mut refusal = Refusal::new(code);
+                if let Some(addr) =
+                    self.presence(conn).and_then(|presence| presence.addresses.observed().next())
+                {
+                    refusal = refusal.detail(format!(
+                        "test packets sent to {addr} did not arrive; if it is open, use --node-network-type PUBLIC"
+                    ));
+                }
+                self.refuse(now, conn, refusal);
+            }
+        }
+    }
+
+    fn classification(&self, conn: ConnId) -> Option<&Classification> {
+        Some(&self.presence(conn)?.classification)
     }
 }

@@ -18,28 +18,27 @@ use std::time::Instant;
 
 use meetpoint_proto::{ClusterName, EffectiveNetwork, PresenceId, SeedName, addr};
 
+use super::Trigger;
 use crate::Broker;
 use crate::api::ConnId;
-use crate::state::{Mapping, Observation, Proof};
+use crate::state::Observation;
 
 impl Broker {
     /// Handles an authenticated Binding request that this server received from `source`.
     pub(crate) fn handle_observation(&mut self, now: Instant, presence: PresenceId, source: SocketAddr) {
         let Some(&conn) = self.presences.get(&presence) else { return };
-        let mappings = |broker: &Self| broker.presence(conn).map(|member| member.observed.clone());
-        let before = mappings(self);
 
         self.note_stun_source(now, conn, None, source.ip());
-        if addr::is_public(source.ip()) {
-            self.record_observation(now, conn, source, Observation::ByServer);
+        let has_changed = if addr::is_public(source.ip()) {
+            self.record_observation(now, conn, source, Observation::ByServer)
         } else if let Some(public) = self.presumed_public_addr(conn, source) {
-            self.record_observation(now, conn, public, Observation::Presumed);
+            self.record_observation(now, conn, public, Observation::Presumed)
         } else {
-            self.record_observation(now, conn, source, Observation::Private);
-        }
+            self.record_observation(now, conn, source, Observation::Private)
+        };
 
         // If nothing has changed, further reports of the same address are redundant.
-        if mappings(self) == before {
+        if !has_changed {
             self.mute(conn, source);
         }
     }
@@ -58,16 +57,37 @@ impl Broker {
         }
 
         let Some(member) = self.presence_mut(conn) else { return };
-        let is_undiscovered = member.discovery.is_some() && member.class.is_none();
-        let has_tickets = !member.requested.is_empty() || !member.targeted.is_empty();
-        let has_address = member.mappings_or_claim().next().is_some();
+        let has_tickets = member.introductions.ticket_count() > 0;
         // A configured address is only shared after an observation, so wait for that.
-        if !is_undiscovered || has_tickets || has_address || member.node_addr.is_some() {
+        if !member.classification.awaits_first_class() || has_tickets || member.identity.node_addr().is_some()
+        {
             return;
         }
 
-        member.claimed = Some(Box::new(source));
+        if member.addresses.claim(source) {
+            self.retry_own_requests(now, conn);
+        }
+    }
+
+    /// Handles a member's report of its own addresses and of those that its router has mapped.
+    pub(crate) fn handle_candidates(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        hosts: Vec<SocketAddr>,
+        mapped: Vec<SocketAddr>,
+    ) {
+        let Some(presence) = self.presence_mut(conn) else { return };
+        presence.addresses.set_hosts(hosts);
+        let has_mapped_changed = presence.addresses.set_mapped(mapped);
+
+        self.unmute(conn);
+        if has_mapped_changed {
+            self.classify(now, conn, Trigger::AddressChanged { is_more_reliable: false });
+        }
+
         self.retry_own_requests(now, conn);
+        self.retry_waiting_for(now, conn);
     }
 
     /// Handles a Binding request that a linked seed has authenticated.
@@ -109,56 +129,28 @@ impl Broker {
         Some(SocketAddr::new(*public, source.port()))
     }
 
-    /// Records `source` as a member's observed address. Does nothing if the member already has a
-    /// more reliable observation in that address family.
-    fn record_observation(&mut self, now: Instant, conn: ConnId, source: SocketAddr, strength: Observation) {
+    /// Records `source` as a member's observed address, and returns whether that is a change. Does
+    /// nothing if the member already has a more reliable observation in that address family.
+    fn record_observation(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        source: SocketAddr,
+        strength: Observation,
+    ) -> bool {
         // The node may still be using a credential from when the cluster was effectively public.
         if self.effective_of(conn) != Some(EffectiveNetwork::Public) {
-            return;
+            return false;
         }
-        let Some(presence) = self.presence_mut(conn) else { return };
-
-        let family = usize::from(source.is_ipv6());
-        let previous_addr = presence.mappings().find(|known| known.is_ipv4() == source.is_ipv4());
-        let previous_strength = previous_addr.map(|_| presence.observations[family]);
-
-        // A seed may update the port even if the existing observation is more reliable. The node
-        // may have lost UDP connectivity to this server, in which case only a seed can detect that
-        // the NAT has assigned a new port.
-        let is_port_update =
-            strength == Observation::BySeed && previous_addr.is_some_and(|known| known.ip() == source.ip());
-        if Some(strength) < previous_strength && !is_port_update {
-            return;
-        }
-
-        presence.observations[family] = previous_strength.map_or(strength, |previous| previous.max(strength));
-        if previous_addr == Some(source) {
-            return;
-        }
-
-        let was_claimed = presence.claimed.take().is_some_and(|claimed| *claimed == source);
-
-        // Replace the mapping for this address family, and keep public addresses first.
-        presence.observed.retain(|known| known.addr.is_ipv4() != source.is_ipv4());
-        presence.observed.reserve_exact(1);
-        presence.observed.push_front(Mapping { addr: source, proof: Proof::Untried });
-        presence.observed.make_contiguous().sort_by_key(|known| !addr::is_public(known.addr.ip()));
-        presence.forget_openness();
-        presence.forget_elsewhere();
-
-        // An upgrade to a more reliable kind of observation is treated like a first observation.
-        // Seeds and this server count as equally reliable here.
-        let is_first = previous_strength < Some(strength.min(Observation::BySeed));
-        if is_first && previous_addr.is_some() {
-            // Reset the rate limit, so that a dial-back to the old address does not delay testing
-            // the new one.
-            presence.last_dial_back = None;
-        }
+        let Some(presence) = self.presence_mut(conn) else { return false };
+        let Some(change) = presence.addresses.observe(source, strength) else { return false };
 
         self.unmute(conn);
-        self.handle_mapping_change(now, conn);
-        if is_first {
-            self.handle_first_observation(now, conn, source.is_ipv4(), was_claimed);
+        let is_more_reliable = change.is_first && change.is_replacement;
+        self.classify(now, conn, Trigger::AddressChanged { is_more_reliable });
+
+        if change.is_first {
+            self.handle_first_observation(now, conn, source.is_ipv4(), change.was_claimed);
         } else {
             self.handle_address_change(now, conn);
         }
@@ -166,5 +158,6 @@ impl Broker {
         // Pending requests to or from this member may be able to proceed now.
         self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
+        true
     }
 }

@@ -85,21 +85,18 @@ impl Broker {
 
         let Some(presence) = self.presence_mut(conn) else { return };
         if is_rewritten {
-            let previous = presence.rewrite.replace(Box::new(Rewrite { seed, proxy: source, at: now }));
-            if previous.is_none() {
+            if presence.addresses.note_rewritten_request(Rewrite { seed, proxy: source, at: now }) {
                 self.unmute(conn);
             }
         } else if addr::is_public(source) {
-            let is_new = !presence.has_observed(source);
-            presence.rewrite.take_if(|rewrite| {
+            let is_new = !presence.addresses.has_observed(source);
+            let disproves_proxy = presence.addresses.rewrite().is_some_and(|rewrite| {
                 // A proxy may forward IPv6 over IPv4, as Docker does, but not the reverse.
                 let is_same_route = rewrite.seed == seed && (rewrite.proxy.is_ipv4() || source.is_ipv6());
                 let age = now.saturating_duration_since(rewrite.at);
                 age >= EVIDENCE_LIFETIME || (is_same_route && (is_new || age >= REWRITE_LIFETIME))
             });
-            if source.is_ipv4() {
-                presence.observing_seed = seed.map(Box::new);
-            }
+            presence.addresses.note_intact_request(seed, source, disproves_proxy);
         }
     }
 
@@ -121,7 +118,10 @@ impl Broker {
     /// Returns the member on a connection, provided that it is expected to send STUN requests.
     fn stun_client(&self, conn: ConnId) -> Option<StunClient<'_>> {
         let (presence, cluster) = self.with_cluster(conn)?;
-        if cluster.config.effective != EffectiveNetwork::Public || presence.is_page() || presence.is_dormant {
+        if cluster.config.effective != EffectiveNetwork::Public
+            || presence.is_page()
+            || presence.liveness.is_dormant()
+        {
             return None;
         }
 
@@ -153,13 +153,13 @@ impl Tally {
         let presence = member.presence;
         let mut symptoms = Vec::new();
 
-        if presence.behavior.is_some_and(|behavior| behavior.udp_blocked) {
+        if presence.addresses.behavior().is_some_and(|behavior| behavior.udp_blocked) {
             symptoms = member.primary_ports();
         } else if let Some(rewrite) = member.rewrite() {
             self.contradicted.extend(member.primary_ports());
             symptoms.push(rewrite);
-        } else if presence.mappings().any(|mapping| member.is_external(mapping.ip()))
-            && let Some((host, stun)) = member.host(presence.observing_seed.as_deref())
+        } else if presence.addresses.observed().any(|mapping| member.is_external(mapping.ip()))
+            && let Some((host, stun)) = member.host(presence.addresses.observing_seed())
         {
             self.contradicted.extend(member.primary_ports());
             self.unproxied.insert(host.clone());
@@ -229,15 +229,15 @@ impl StunClient<'_> {
     }
 
     fn rewrite(&self) -> Option<Suspicion> {
-        let rewrite = self.presence.rewrite.as_ref()?;
+        let rewrite = self.presence.addresses.rewrite()?;
         let (host, _) = self.host(rewrite.seed.as_ref())?;
         Some(Suspicion { host, symptom: Symptom::SourceRewritten(rewrite.proxy) })
     }
 
     /// Returns `None` if the member's report does not show whether the alternate port responds.
     fn reaches_alternate_port(&self) -> Option<bool> {
-        let behavior = self.presence.behavior?;
-        let is_tested = self.presence.revision >= TAKES_ONE_ADDRESS
+        let behavior = self.presence.addresses.behavior()?;
+        let is_tested = self.presence.supports(TAKES_ONE_ADDRESS)
             && behavior != NatBehavior::default()
             && behavior.mapping != Some(Mapping::None);
 
@@ -253,7 +253,7 @@ impl StunClient<'_> {
             return is_comparable && !self.is_external(source) && self.is_external(control_ip);
         }
 
-        let is_neighbor = seed.is_none() && self.presence.is_inside;
+        let is_neighbor = seed.is_none() && self.presence.identity.is_inside();
         !is_neighbor && !self.presence.is_in_subnet(source)
     }
 
@@ -272,12 +272,12 @@ impl StunClient<'_> {
     /// the address, the member's local subnet is used instead.
     fn network(&self) -> IpAddr {
         // The subnets of the server's own network are all related.
-        if self.presence.is_inside {
+        if self.presence.identity.is_inside() {
             return Ipv4Addr::UNSPECIFIED.into();
         }
 
         let control_ip = self.conn.source.ip();
-        let ip = if self.is_external(control_ip) { control_ip } else { self.presence.local_ip };
+        let ip = if self.is_external(control_ip) { control_ip } else { self.presence.identity.local_ip() };
         match ip {
             IpAddr::V4(_) if addr::is_public(ip) => ip,
             IpAddr::V4(ip) => Ipv4Addr::from_bits(ip.to_bits() & !(u32::MAX >> 24)).into(),

@@ -13,12 +13,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use meetpoint_proto::wire::{ServerMessage, StunServer, TAKES_WITNESSES};
-use meetpoint_proto::{Filtering, NetworkClass, addr};
+use meetpoint_proto::{ClusterName, Filtering, NetworkClass, addr};
 
+use super::Trigger;
 use crate::Broker;
 use crate::api::{ConnId, Output};
 use crate::source::same_site;
-use crate::state::{Cluster, DialBackRun};
+use crate::state::{Cluster, DialBack};
 
 /// Seeds that send one dial-back. The node may use one for STUN and another as its relay.
 const MAX_SEED_WITNESSES: usize = 3;
@@ -27,36 +28,57 @@ const MAX_NODE_WITNESSES: usize = 2;
 /// Members that are looked at to find these.
 const MAX_WITNESS_CANDIDATES: usize = 32;
 
+/// What can be concluded if a requested dial-back does not arrive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Delivery {
+    /// The address is unreachable.
+    Conclusive,
+    /// Nothing, because the sender may be at fault.
+    Inconclusive,
+    /// Nothing was requested, because there is no suitable sender.
+    NoSender,
+}
+
 impl Broker {
-    /// Has a dial-back sent. False if nobody can send one that would be a proof.
-    pub(crate) fn send_dial_back(&mut self, conn: ConnId, run: DialBackRun) -> bool {
-        let DialBackRun { nonce, to, .. } = run;
+    /// Requests a dial-back from the best available senders.
+    pub(super) fn send_dial_back(&mut self, conn: ConnId, dial_back: DialBack) -> Delivery {
+        let DialBack { nonce, to, .. } = dial_back;
         if self.has_alternate(conn, to.is_ipv4()) {
             self.outputs.push_back(Output::DialBack { conn, to, nonce });
-            return true;
+            return Delivery::Conclusive;
         }
-        let takes_witnesses =
-            self.presence(conn).is_some_and(|presence| presence.revision >= TAKES_WITNESSES);
-        let Some(cluster) = self.cluster_of(conn).filter(|_| takes_witnesses && addr::is_public(to.ip()))
-        else {
-            return false;
-        };
-        if let Some(orders) = by_seeds(cluster, conn, run) {
+
+        let Some((presence, cluster)) = self.with_cluster(conn) else { return Delivery::NoSender };
+        if !presence.supports(TAKES_WITNESSES) || !addr::is_public(to.ip()) {
+            return Delivery::NoSender;
+        }
+        if let Some(orders) = by_seeds(cluster, conn, dial_back) {
             self.outputs.extend(orders);
-            return true;
+            return Delivery::Conclusive;
+        }
+
+        let orders = self.by_members(cluster, conn, dial_back);
+        if orders.is_empty() {
+            return Delivery::NoSender;
         }
 
         // A member's own firewall may drop the dial-back, so its silence does not count against a
         // node that has received unsolicited packets from the server.
-        let orders = self.by_members(cluster, conn, run);
-        let behavior = self.presence(conn).and_then(|presence| presence.behavior);
-        if behavior.is_some_and(|nat| nat.filtering != Some(Filtering::AddressAndPortDependent)) {
-            self.dial_back_inconclusive(conn, nonce);
-        }
-
-        let is_sent = !orders.is_empty();
+        let behavior = presence.addresses.behavior();
+        let may_be_open =
+            behavior.is_some_and(|nat| nat.filtering != Some(Filtering::AddressAndPortDependent));
         self.outputs.extend(orders);
-        is_sent
+
+        if may_be_open { Delivery::Inconclusive } else { Delivery::Conclusive }
+    }
+
+    /// Tests the members that are not proven to be reachable again, using a new witness.
+    pub(crate) fn repeat_missing_proofs(&mut self, now: Instant, cluster: &ClusterName) {
+        let members = self.clusters.get(cluster).into_iter().flat_map(|cluster| cluster.members.values());
+
+        for conn in members.copied().collect::<Vec<ConnId>>() {
+            self.classify(now, conn, Trigger::WitnessAvailable);
+        }
     }
 
     /// Whether the server that the member has reached has a second address of this family.
@@ -68,12 +90,12 @@ impl Broker {
     }
 
     /// The messages to members, which the random nonce chooses.
-    fn by_members(&self, cluster: &Cluster, conn: ConnId, run: DialBackRun) -> Vec<Output> {
+    fn by_members(&self, cluster: &Cluster, conn: ConnId, dial_back: DialBack) -> Vec<Output> {
         if cluster.access.rules.is_some() {
             // The node and its witness would learn each other's address.
             return Vec::new();
         }
-        let DialBackRun { nonce, to, .. } = run;
+        let DialBack { nonce, to, .. } = dial_back;
         let witnesses = &cluster.witnesses;
         let (Some(oldest), Some(newest)) = (witnesses.first(), witnesses.last()) else { return Vec::new() };
         let [a, b, c, d, ..] = *nonce.as_bytes();
@@ -82,7 +104,8 @@ impl Broker {
         let candidates =
             witnesses.range(first..).chain(witnesses.range(..first)).take(MAX_WITNESS_CANDIDATES);
         let fits = |witness: &&ConnId| {
-            let observed = self.presence(**witness).into_iter().flat_map(|presence| presence.mappings());
+            let observed =
+                self.presence(**witness).into_iter().flat_map(|presence| presence.addresses.observed());
             let mut addrs = observed.chain(self.conns.get(witness).map(|state| state.source));
             **witness != conn && addrs.any(|addr| is_elsewhere(addr.ip(), to))
         };
@@ -93,11 +116,12 @@ impl Broker {
     /// Notes whether a member can be a witness, after its class was set.
     pub(crate) fn review_witness(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
-        let class = presence.class.map(|found| found.class);
+        let class = presence.classification.class();
         let is_reachable = matches!(class, Some(NetworkClass::PublicReachable | NetworkClass::PublicOpen));
-        let is_witness = is_reachable && !presence.is_dormant && presence.revision >= TAKES_WITNESSES;
+        let is_witness =
+            is_reachable && !presence.liveness.is_dormant() && presence.supports(TAKES_WITNESSES);
         // If this member is proven, the others have had their dial-backs too.
-        let is_needed = !presence.proven_reachable() && !self.has_alternate(conn, true);
+        let is_needed = !presence.classification.is_proven() && !self.has_alternate(conn, true);
         let name = presence.cluster.clone();
         let Some(cluster) = self.clusters.get_mut(&name) else { return };
         if !is_witness {
@@ -109,8 +133,8 @@ impl Broker {
 }
 
 /// The orders to this server and its seeds. `None` if they have only the address that observes the node.
-fn by_seeds(cluster: &Cluster, conn: ConnId, run: DialBackRun) -> Option<Vec<Output>> {
-    let DialBackRun { nonce, to, .. } = run;
+fn by_seeds(cluster: &Cluster, conn: ConnId, dial_back: DialBack) -> Option<Vec<Output>> {
+    let DialBack { nonce, to, .. } = dial_back;
     let mut orders = Vec::new();
     let mut has_alternate = false;
     if cluster.seeds.own.iter().any(|ip| is_elsewhere(*ip, to)) {

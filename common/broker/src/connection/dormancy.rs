@@ -11,33 +11,35 @@ use meetpoint_proto::wire::ServerMessage;
 
 use crate::Broker;
 use crate::api::ConnId;
+use crate::classification::Trigger;
 
 impl Broker {
     /// A member has become dormant, or is awake and has had its address observed again.
     pub(crate) fn set_dormant(&mut self, now: Instant, conn: ConnId, is_dormant: bool) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        if std::mem::replace(&mut presence.is_dormant, is_dormant) == is_dormant {
+        if !presence.liveness.set_dormant(is_dormant) {
             return;
         }
-        presence.wanted_at = None;
+
         presence.access.listed.clear();
         presence.access.told = None;
-        let is_observed = !presence.observed.is_empty();
-        let is_settled =
-            presence.class.is_some() && presence.probation.is_none() && presence.dial_back.is_none();
+        let is_observed = presence.addresses.is_observed();
+        let is_classified = presence.classification.is_complete();
+
         self.keepalive_changed(now, conn);
         self.review_witness(now, conn);
         if is_dormant {
-            if !is_settled {
+            if !is_classified {
                 self.wake(now, conn);
             }
             return;
         }
+
         self.send_directory(conn);
         // The empty page ends the directory: the peers that it lacks have left.
         self.send(conn, ServerMessage::Peers { peers: Vec::new() });
         if is_observed {
-            self.handle_mapping_change(now, conn);
+            self.classify(now, conn, Trigger::WokeUp);
         }
         self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
@@ -46,7 +48,7 @@ impl Broker {
     /// Wakes a member if it is dormant, with one message for each dormancy.
     pub(crate) fn wake(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        if presence.is_dormant && presence.wanted_at.replace(now).is_none() {
+        if presence.liveness.wake(now) {
             self.send(conn, ServerMessage::Wanted);
         }
     }

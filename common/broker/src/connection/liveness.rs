@@ -20,8 +20,6 @@ use crate::{Broker, Limits, millis};
 const PING_MARGIN: Duration = Duration::from_secs(5);
 /// A dormant node pings every 90 s.
 const DORMANT: KeepaliveTiming = KeepaliveTiming { ping_after_ms: 100_000, close_after_ms: 200_000 };
-/// The muted addresses of one member: a private and a public one of each family.
-const MAX_MUTED: u8 = 4;
 
 impl Broker {
     /// Applies the intervals for a member's present state. A member that wakes up has to be observed again.
@@ -30,10 +28,10 @@ impl Broker {
         let limits = self.limits;
         let Some(presence) = self.presence_mut(conn) else { return };
         let timing = timing_of(&limits, presence);
-        presence.ping.timing = timing;
-        presence.ping.heard_at = now;
-        let due = (!presence.is_delegated).then(|| presence.ping.due_at());
-        if let Some(rtt) = presence.ping.rtt.filter(|_| presence.is_delegated) {
+        presence.liveness.restart(now, timing);
+
+        let due = (!presence.liveness.is_delegated()).then(|| presence.liveness.due_at());
+        if let Some(rtt) = presence.liveness.rtt().filter(|_| presence.liveness.is_delegated()) {
             self.outputs.push_back(Output::Holder { conn, order: HolderOrder::KeepAlive { timing, rtt } });
         }
         self.timers.set(Timer::Keepalive(conn), due);
@@ -43,9 +41,7 @@ impl Broker {
     pub(crate) fn heard(&mut self, now: Instant, conn: ConnId) {
         self.catch_up(conn, None);
         if let Some(presence) = self.presence_mut(conn)
-            && !presence.is_delegated
-            && presence.ping.timing != KeepaliveTiming::default()
-            && let Some(seq) = presence.ping.heard(now)
+            && let Some(seq) = presence.liveness.note_message(now)
         {
             self.send(conn, ServerMessage::Ping { seq });
         }
@@ -53,13 +49,15 @@ impl Broker {
 
     /// When a member was last known to be there. A holding server vouches for it until it reports silence.
     pub(crate) fn last_heard(&self, presence: &Presence) -> Instant {
-        self.wall.filter(|_| presence.is_delegated).map_or(presence.ping.heard_at, |(at, _)| at)
+        self.wall
+            .filter(|_| presence.liveness.is_delegated())
+            .map_or(presence.liveness.heard_at(), |(at, _)| at)
     }
 
     pub(crate) fn keepalive_due(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        let action = presence.ping.poll(now);
-        let due = presence.ping.due_at();
+        let action = presence.liveness.poll(now);
+        let due = presence.liveness.due_at();
         self.timers.set(Timer::Keepalive(conn), Some(due));
         match action {
             Some(KeepaliveAction::Ping(seq)) => self.send(conn, ServerMessage::Ping { seq }),
@@ -70,7 +68,7 @@ impl Broker {
 
     /// Pings a member now. A holding server passes the answer on.
     pub(crate) fn ask(&mut self, now: Instant, conn: ConnId) {
-        if let Some(seq) = self.presence_mut(conn).map(|presence| presence.ping.ping(now)) {
+        if let Some(seq) = self.presence_mut(conn).map(|presence| presence.liveness.ping(now)) {
             self.send(conn, ServerMessage::Ping { seq });
         }
     }
@@ -82,11 +80,10 @@ impl Broker {
 
         let takes_orders = self.conns.get(&conn).is_some_and(|state| state.takes_orders);
         let Some(presence) = self.presence_mut(conn) else { return };
-        if presence.ping.pong(now, seq).is_none() {
+        if !presence.liveness.pong(now, seq) {
             return;
         }
-        if takes_orders && !presence.is_delegated {
-            presence.is_delegated = true;
+        if takes_orders && presence.liveness.delegate() {
             self.keepalive_changed(now, conn);
         }
         self.contended_alive(now, conn);
@@ -98,7 +95,7 @@ impl Broker {
             HolderReport::RoundTrip(rtt) => {
                 let longest = self.limits.idle_timeout;
                 if let Some(presence) = self.presence_mut(conn) {
-                    presence.ping.rtt = Some(rtt.min(longest));
+                    presence.liveness.adopt_rtt(rtt.min(longest));
                 }
                 self.catch_up(conn, None);
             }
@@ -109,11 +106,8 @@ impl Broker {
     /// Has the holding server drop further observations of this address, because the last one has changed nothing.
     pub(crate) fn mute(&mut self, conn: ConnId, source: SocketAddr) {
         if let Some(presence) = self.presence_mut(conn)
-            && presence.is_delegated
-            && !presence.is_dormant
-            && presence.muted < MAX_MUTED
+            && presence.liveness.mute()
         {
-            presence.muted += 1;
             let order = HolderOrder::Mute { presence: presence.id, source };
             self.outputs.push_back(Output::Holder { conn, order });
         }
@@ -121,17 +115,17 @@ impl Broker {
 
     /// Has to follow each change after which a repeated observation may have another effect.
     pub(crate) fn unmute(&mut self, conn: ConnId) {
-        if self.presence_mut(conn).is_some_and(|presence| std::mem::take(&mut presence.muted) > 0) {
+        if self.presence_mut(conn).is_some_and(|presence| presence.liveness.unmute()) {
             self.outputs.push_back(Output::Holder { conn, order: HolderOrder::Unmute });
         }
     }
 }
 
 fn timing_of(limits: &Limits, presence: &Presence) -> KeepaliveTiming {
-    if presence.is_dormant {
+    if presence.liveness.is_dormant() {
         return DORMANT;
     }
-    let margin = if presence.revision >= SENDS_PINGS { PING_MARGIN } else { Duration::ZERO };
+    let margin = if presence.supports(SENDS_PINGS) { PING_MARGIN } else { Duration::ZERO };
     let ms = |duration| u32::try_from(millis(duration)).unwrap_or(u32::MAX);
     KeepaliveTiming {
         ping_after_ms: ms(limits.ping_interval + margin),

@@ -47,11 +47,11 @@ impl Broker {
         node: &Presence,
         recipient: &Presence,
     ) -> bool {
-        if node.is_dormant {
+        if node.liveness.is_dormant() {
             return false;
         }
 
-        let relayed = node.relayed(now);
+        let relayed = node.relays.addrs(now);
         if uses_member_relay(effective, node, recipient) {
             return relayed.iter().any(is_on_member_relay);
         }
@@ -69,41 +69,52 @@ impl Broker {
     ) -> Vec<Candidate> {
         let host = |addr: &SocketAddr| Candidate { kind: CandidateKind::Host, addr: *addr };
         let is_local = |addr: &&SocketAddr| addr::classify(addr.ip()) != AddressClass::Public;
-        let local_hosts = node.hosts.iter().filter(is_local);
+        let local_hosts = node.addresses.hosts().iter().filter(is_local);
         if effective == EffectiveNetwork::Private {
             return local_hosts.map(host).collect();
         }
 
         let srflx = |addr| Candidate { kind: CandidateKind::Srflx, addr };
-        let mut candidates: Vec<Candidate> = if recipient.accepts_claims() {
-            node.mappings_or_claim().map(srflx).collect()
+        let mut candidates: Vec<Candidate> = if recipient.addresses.accepts_claims() {
+            node.addresses.observed_or_claimed().map(srflx).collect()
         } else {
-            node.mappings().map(srflx).collect()
+            node.addresses.observed().map(srflx).collect()
         };
 
-        if let Some(addr) = node.node_addr
-            && node.has_observed(addr.ip())
+        if let Some(addr) = node.identity.node_addr()
+            && node.addresses.has_observed(addr.ip())
         {
             candidates.push(Candidate { kind: CandidateKind::Mapped, addr });
         }
-        for mapping in node.mapped() {
-            candidates.push(Candidate { kind: CandidateKind::Mapped, addr: mapping.addr });
+        for addr in node.addresses.mapped() {
+            candidates.push(Candidate { kind: CandidateKind::Mapped, addr });
         }
 
         // All public addresses in `hosts` have been confirmed by the server's own observations.
-        let public_hosts =
-            node.hosts.iter().filter(|addr| !is_local(addr) && !node.mappings().any(|known| known == **addr));
+        let public_hosts = node
+            .addresses
+            .hosts()
+            .iter()
+            .filter(|addr| !is_local(addr) && !node.addresses.observed().any(|known| known == **addr));
         candidates.extend(public_hosts.map(host));
 
-        let recipient_ips = || recipient.mappings_or_claim().map(|addr| addr.ip()).chain(recipient.page_ip);
-        let is_same_site =
-            node.mappings_or_claim().any(|own| recipient_ips().any(|other| same_site(own.ip(), other)));
-        let is_page_inside = recipient.page_ip.is_some_and(|ip| !addr::is_public(ip));
-        if (is_same_site || is_page_inside || (node.is_inside && recipient.is_inside))
+        let recipient_ips = || {
+            recipient
+                .addresses
+                .observed_or_claimed()
+                .map(|addr| addr.ip())
+                .chain(recipient.identity.page_ip())
+        };
+        let is_same_site = node
+            .addresses
+            .observed_or_claimed()
+            .any(|own| recipient_ips().any(|other| same_site(own.ip(), other)));
+        let is_page_inside = recipient.identity.page_ip().is_some_and(|ip| !addr::is_public(ip));
+        if (is_same_site || is_page_inside || (node.identity.is_inside() && recipient.identity.is_inside()))
             && !candidates.is_empty()
         {
             candidates.extend(local_hosts.map(host));
-        } else if !candidates.is_empty() || !node.relays.is_empty() || node.relay_allocation.is_some() {
+        } else if !candidates.is_empty() || node.relays.has_allocation() {
             // The recipient may not have a route to these addresses, so they are not enough to
             // justify an introduction. Add them only if the node also has another candidate or a
             // relay.
@@ -117,7 +128,7 @@ impl Broker {
     /// Returns whether `from` might have a route to `ip`, the private address of a peer that is
     /// behind a different NAT.
     fn may_have_route(&self, from: &Presence, ip: IpAddr) -> bool {
-        let mut own_ips = from.hosts.iter().map(SocketAddr::ip);
+        let mut own_ips = from.addresses.hosts().iter().map(SocketAddr::ip);
 
         // If both nodes have the same address, packets sent to it never reach the peer. For
         // example, every Docker host has 172.17.0.1.
@@ -158,7 +169,7 @@ pub(crate) fn window(
         return None;
     }
 
-    let ip = node.mappings().map(|addr| addr.ip()).find(IpAddr::is_ipv4)?;
+    let ip = node.addresses.observed().map(|addr| addr.ip()).find(IpAddr::is_ipv4)?;
     let (first, last) = match behavior.allocator? {
         Allocator::Preserving => return None,
         Allocator::Sequential { delta, newest } => {

@@ -153,13 +153,13 @@ impl Broker {
         let effective = cluster.config.effective;
         let sides = [(asker, target), (target, asker)].map(|(of, to)| Side {
             node: of.node,
-            class: of.class.map(|found| found.class),
-            behavior: of.credible_behavior(),
+            class: of.classification.class(),
+            behavior: of.addresses.credible_behavior(),
             offered: self.candidates_for(effective, of, to).iter().map(|candidate| candidate.kind).collect(),
         });
         let cluster = asker.cluster.clone();
         let has_path = asker.paths.0.contains_key(&target.node) && target.paths.0.contains_key(&asker.node);
-        if !has_path && asker.requested.is_empty() && asker.targeted.is_empty() {
+        if !has_path && asker.introductions.ticket_count() == 0 {
             self.note_black_hole(both[0], target.node, None);
         }
         self.pairs.began(now, &cluster, ticket, sides);

@@ -49,9 +49,9 @@ impl Cause {
     /// Returns the NAT behavior that the introduction attributes to `node`.
     fn behavior_of(self, node: &Presence) -> Option<NatBehavior> {
         if matches!(self, Self::MovedPort { node: moved, .. } if moved == node.node) {
-            node.behavior.map(NatBehavior::with_moved_port)
+            node.addresses.behavior().map(NatBehavior::with_moved_port)
         } else {
-            node.behavior
+            node.addresses.behavior()
         }
     }
 }
@@ -78,7 +78,7 @@ impl Broker {
             |own: &Presence, peer: &Presence, send_key, recv_key, requests, active| Introduction {
                 requests,
                 ticket,
-                certificate: peer.certificate.clone(),
+                certificate: peer.certificate.text().clone(),
                 candidates: self.candidates_for(effective, peer, own),
                 send_key,
                 recv_key,
@@ -88,17 +88,18 @@ impl Broker {
                 own: behavior_for(own, cause.behavior_of(own)),
                 peer: behavior_for(own, cause.behavior_of(peer)),
                 window: window(effective, peer, cause.behavior_of(peer)),
-                peer_rtt_ms: peer.ping.rtt.and_then(|rtt| u32::try_from(millis(rtt)).ok()),
+                peer_rtt_ms: peer.liveness.rtt().and_then(|rtt| u32::try_from(millis(rtt)).ok()),
                 probe: false,
                 traceparent: None,
                 permit: cluster.first_permit(own, peer),
-                page: peer.page_ip.map(|ip| vec![ip]),
-                peer_revision: Some(peer.revision),
+                page: peer.identity.page_ip().map(|ip| vec![ip]),
+                peer_revision: Some(peer.identity.revision()),
             };
 
         // At least one side must send first. If both nodes are reachable, the requester does.
-        let target_active = !target.proven_reachable() && !tests_declaration(now, requester, target);
-        let requester_active = !requester.proven_reachable() || !target_active || has_fixed_port(requester);
+        let target_active = !target.classification.is_proven() && !tests_declaration(now, requester, target);
+        let requester_active =
+            !requester.classification.is_proven() || !target_active || has_fixed_port(requester);
 
         let requests = if let Cause::Request(request) = cause { vec![request] } else { Vec::new() };
         let to_target = direction_key(&secret, &ticket, &requester.node, &target.node);
@@ -122,7 +123,7 @@ impl Broker {
             target: target_conn,
             nodes: [requester.node, target.node],
             direct_after: None,
-            is_nat_unknown: requester.behavior.is_none() || target.behavior.is_none(),
+            is_nat_unknown: requester.addresses.behavior().is_none() || target.addresses.behavior().is_none(),
             moved: if let Cause::MovedPort { node, .. } = cause { Some(node) } else { None },
             is_target_passive: !target_active,
             is_starting: true,
@@ -153,37 +154,37 @@ impl Broker {
 
     fn attach_ticket(&mut self, ticket: TicketId, requester_conn: ConnId, target_conn: ConnId) {
         if let Some(requester) = self.presence_mut(requester_conn) {
-            requester.requested.insert(ticket);
+            requester.introductions.add_outgoing(ticket);
         }
         if let Some(target) = self.presence_mut(target_conn) {
-            target.targeted.insert(ticket);
+            target.introductions.add_incoming(ticket);
         }
     }
 }
 
 /// Returns whether a node has reported that it uses the same external port for all destinations.
 fn has_fixed_port(presence: &Presence) -> bool {
-    let mapping = presence.behavior.and_then(|behavior| behavior.mapping);
+    let mapping = presence.addresses.behavior().and_then(|behavior| behavior.mapping);
     matches!(mapping, Some(Mapping::None | Mapping::EndpointIndependent))
-        || presence.behavior.is_some_and(|behavior| behavior.is_mapping_assumed())
+        || presence.addresses.behavior().is_some_and(|behavior| behavior.is_mapping_assumed())
 }
 
 /// Returns a NAT behavior in the form that `recipient` needs. Older nodes make no assumptions of
 /// their own, but both sides must arrive at matching plans.
 fn behavior_for(recipient: &Presence, behavior: Option<NatBehavior>) -> Option<NatBehavior> {
-    if recipient.revision < TAKES_ONE_ADDRESS { behavior.map(NatBehavior::for_planning) } else { behavior }
+    if !recipient.supports(TAKES_ONE_ADDRESS) { behavior.map(NatBehavior::for_planning) } else { behavior }
 }
 
 /// Returns whether this introduction can show that a target which has declared itself PUBLIC
 /// accepts unsolicited traffic from the internet.
 fn tests_declaration(now: Instant, requester: &Presence, target: &Presence) -> bool {
-    let is_unconfirmed = target.class.is_some_and(|found| found.class == NetworkClass::PublicReachable);
-    if !is_unconfirmed || target.review_at.is_some_and(|at| now < at) {
+    let is_unconfirmed = target.classification.class() == Some(NetworkClass::PublicReachable);
+    if !is_unconfirmed || target.classification.retest_at().is_some_and(|at| now < at) {
         return false;
     }
 
-    requester.mappings_or_claim().filter(|from| addr::is_public(from.ip())).any(|from| {
-        target.mappings().any(|to| from.is_ipv4() == to.is_ipv4() && !same_site(from.ip(), to.ip()))
+    requester.addresses.observed_or_claimed().filter(|from| addr::is_public(from.ip())).any(|from| {
+        target.addresses.observed().any(|to| from.is_ipv4() == to.is_ipv4() && !same_site(from.ip(), to.ip()))
     })
 }
 
@@ -192,7 +193,7 @@ fn tests_declaration(now: Instant, requester: &Presence, target: &Presence) -> b
 /// The node that is closer to the server receives its introduction first, so it waits for half the
 /// difference between the two round-trip times. If either is unknown, neither node waits.
 fn start_delay_ms(own: &Presence, peer: &Presence) -> u32 {
-    let Some((own_rtt, peer_rtt)) = own.ping.rtt.zip(peer.ping.rtt) else { return 0 };
+    let Some((own_rtt, peer_rtt)) = own.liveness.rtt().zip(peer.liveness.rtt()) else { return 0 };
     let delay = peer_rtt.saturating_sub(own_rtt) / 2;
 
     u32::try_from(millis(delay.min(MAX_START_DELAY))).unwrap_or(0)

@@ -51,8 +51,7 @@ impl Broker {
 
         let is_needed = |peer: &NodeId| cluster.may_be_online(now, peer);
         let budget = &mut self.report_budget;
-        let relays = &mut presence.relay_choice;
-        let has_all_pairs = relays.allowance.make_room(&mut relays.pairs, peer, budget, is_needed);
+        let has_all_pairs = presence.relays.make_room(peer, budget, is_needed);
         let has_all_paths = presence.path_allowance.make_room(&mut presence.paths.0, peer, budget, is_needed);
 
         if !has_all_pairs || !has_all_paths {

@@ -2,7 +2,7 @@
 //!
 //! A ticket is *starting* until it succeeds or [`START_TIME`] has elapsed. A node with too many
 //! starting tickets is *busy*, and connect requests from or to it wait in its queue. How many are
-//! too many depends on the node's [`Pace`]. The queue needs no timeout: it also advances if all
+//! too many depends on the node's measured pace. The queue needs no timeout: it also advances if all
 //! attempts fail or are relayed, and a node that stops responding is disconnected.
 
 use std::collections::BTreeSet;
@@ -13,8 +13,7 @@ use meetpoint_proto::wire::{ServerMessage, TAKES_MANY_TICKETS};
 
 use crate::Broker;
 use crate::api::{ConnId, Limit};
-use crate::keepalive::KeepaliveTiming;
-use crate::state::{INITIAL_WINDOW, PACE_SEQ, Pace, Place, Timer};
+use crate::state::{PACE_SEQ, Place, Timer};
 
 /// The time in which a node does most of the work of a connection attempt.
 const START_TIME: Duration = Duration::from_secs(1);
@@ -49,13 +48,13 @@ impl Broker {
         self.timers.set(Timer::Started(ticket), Some(now + START_TIME));
         for conn in conns {
             let Some(presence) = self.presence_mut(conn) else { continue };
-            presence.starting += 1;
+            presence.introductions.begin_start();
 
-            let is_guest = presence.ping.timing == KeepaliveTiming::default();
-            if !is_guest && presence.requested.len() + presence.targeted.len() >= MEASURED_TICKETS {
-                presence.pace.get_or_insert_with(|| Box::new(Pace::new(now)));
+            if presence.liveness.has_keepalive() && presence.introductions.ticket_count() >= MEASURED_TICKETS
+            {
+                presence.introductions.measure_pace(now);
             }
-            if presence.pace.is_some() && self.timers.get(&Timer::Pace(conn)).is_none() {
+            if presence.introductions.pace_mut().is_some() && self.timers.get(&Timer::Pace(conn)).is_none() {
                 self.timers.set(Timer::Pace(conn), Some(now + MEASUREMENT_DELAY));
             }
         }
@@ -63,9 +62,9 @@ impl Broker {
 
     pub(crate) fn measure_lag(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        let rtt = presence.ping.rtt.unwrap_or_default();
+        let rtt = presence.liveness.rtt().unwrap_or_default();
 
-        if presence.pace.as_mut().is_some_and(|pace| pace.on_ping(now, rtt)) {
+        if presence.introductions.pace_mut().is_some_and(|pace| pace.on_ping(now, rtt)) {
             self.send(conn, ServerMessage::Ping { seq: PACE_SEQ });
         }
     }
@@ -74,7 +73,7 @@ impl Broker {
         let has_queue = self.turns.first(conn).is_some();
         let max_window = self.limits.starting_tickets;
 
-        if let Some(pace) = self.presence_mut(conn).and_then(|presence| presence.pace.as_mut()) {
+        if let Some(pace) = self.presence_mut(conn).and_then(|presence| presence.introductions.pace_mut()) {
             pace.on_pong(now, has_queue, max_window);
             self.turns.freed.push(conn);
         }
@@ -82,8 +81,7 @@ impl Broker {
 
     /// Returns whether a node has lagged at any time in the last `period`.
     pub(crate) fn has_lagged(&self, now: Instant, conn: ConnId, period: Duration) -> bool {
-        let pace = self.presence(conn).and_then(|presence| presence.pace.as_ref());
-        pace.is_some_and(|pace| pace.has_lagged(now, period))
+        self.presence(conn).is_some_and(|presence| presence.introductions.has_lagged(now, period))
     }
 
     /// Stops counting an active ticket as starting.
@@ -94,8 +92,8 @@ impl Broker {
 
         for conn in [record.asker, record.target] {
             self.turns.freed.push(conn);
-            if let Some(presence) = self.presence_mut(conn) {
-                presence.starting = presence.starting.saturating_sub(usize::from(was_starting));
+            if was_starting && let Some(presence) = self.presence_mut(conn) {
+                presence.introductions.end_start();
             }
         }
     }
@@ -112,9 +110,7 @@ impl Broker {
         self.turns.last_position += 1;
         let place = Place { busy, position: self.turns.last_position };
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return false };
-        let Some(pending) = presence.requests.get_mut(&request) else { return false };
-        pending.place = Some(place);
-        pending.has_waited = true;
+        let Some(pending) = presence.introductions.enqueue(request, place) else { return false };
         cluster.stop_waiting(&pending.peer, (conn, request));
 
         self.timers.set(Timer::Request(conn, request), None);
@@ -130,9 +126,8 @@ impl Broker {
                 && !self.is_busy(now, busy)
             {
                 self.turns.queued.remove(&(place, conn, request));
-                if let Some(pending) = self.presence_mut(conn).and_then(|own| own.requests.get_mut(&request))
-                {
-                    pending.place = None;
+                if let Some(presence) = self.presence_mut(conn) {
+                    presence.introductions.dequeue(request);
                 }
                 self.try_introduce(now, conn, request);
             }
@@ -145,10 +140,9 @@ impl Broker {
 
     fn is_busy(&self, now: Instant, conn: ConnId) -> bool {
         let Some(presence) = self.presence(conn) else { return false };
-        let running = presence.requested.len() + presence.targeted.len();
-        let window = presence.pace.as_ref().map_or(INITIAL_WINDOW, |pace| pace.window(now));
+        let running = presence.introductions.ticket_count();
 
-        presence.starting >= window.min(self.limits.starting_tickets)
-            || (presence.revision < TAKES_MANY_TICKETS && running >= OLDER_MAX_TICKETS)
+        presence.introductions.is_window_full(now, self.limits.starting_tickets)
+            || (!presence.supports(TAKES_MANY_TICKETS) && running >= OLDER_MAX_TICKETS)
     }
 }

@@ -55,11 +55,11 @@ impl Broker {
         if params.peer.len() > MAX_PEER_LEN {
             return self.fail_request(conn, request, Code::UnknownPeer);
         }
-        if presence.requests.len() >= max_requests {
+        if presence.introductions.requests().len() >= max_requests {
             return self.reject_at_limit(conn, request, conn, Limit::ConnectRequests);
         }
 
-        presence.requests.insert(request, params);
+        presence.introductions.add_request(request, params);
         self.request_count += 1;
         self.try_introduce(now, conn, request);
     }
@@ -70,7 +70,7 @@ impl Broker {
     }
 
     pub(crate) fn request(&self, conn: ConnId, request: u32) -> Option<&Request> {
-        self.presence(conn)?.requests.get(&request)
+        self.presence(conn)?.introductions.requests().get(&request)
     }
 
     /// Introduces the two nodes if possible. Otherwise, queues, parks or rejects the request.
@@ -112,7 +112,7 @@ impl Broker {
     /// Returns how long a request waits for candidates. The timeout is extended if either node is
     /// on a high-latency link.
     fn candidate_timeout(&self, conn: ConnId, peer: &str) -> Duration {
-        let rtt = |conn: ConnId| self.presence(conn).and_then(|presence| presence.ping.rtt);
+        let rtt = |conn: ConnId| self.presence(conn).and_then(|presence| presence.liveness.rtt());
         let target = self.cluster_of(conn).and_then(|cluster| cluster.find(peer));
         let max_rtt = rtt(conn).max(target.and_then(rtt)).unwrap_or_default();
 
@@ -132,7 +132,8 @@ impl Broker {
         // Older builds, which send no instance ID, reject an introduction unless the peer's name
         // exactly matches the requested name, including case.
         let differs_in_case = is_same_name(peer, target.name.as_str()) && peer != target.name.as_str();
-        if (requester.instance.is_none() && differs_in_case) || !cluster.may_ask(requester, target) {
+        if (requester.identity.instance().is_none() && differs_in_case) || !cluster.may_ask(requester, target)
+        {
             return Err(ResolveError::Unavailable);
         }
 
@@ -173,13 +174,13 @@ impl Broker {
             return;
         }
 
-        let was_just_notified = target.wanted_at.is_some_and(|at| now < at + self.limits.candidate_timeout);
+        let was_just_notified = target.liveness.was_wanted_within(now, self.limits.candidate_timeout);
         if was_just_notified || self.has_address_for(now, effective, target, requester) {
             return;
         }
 
         if let Some(target) = self.presence_mut(target_conn) {
-            target.wanted_at = Some(now);
+            target.liveness.note_wanted(now);
         }
         self.send(target_conn, ServerMessage::Wanted);
         self.ask(now, target_conn);
@@ -322,7 +323,7 @@ impl Broker {
     /// Returns whether the peer was sent `wanted` and has not responded to the accompanying ping.
     fn is_unresponsive(&self, conn: ConnId, peer: &str) -> bool {
         let target = self.cluster_of(conn).and_then(|cluster| self.presence(cluster.find(peer)?));
-        target.is_some_and(|target| target.wanted_at.is_some() && target.ping.is_unanswered)
+        target.is_some_and(|target| target.liveness.is_unresponsive())
     }
 
     /// Rejects a request with the default error for `code`.
@@ -350,7 +351,7 @@ impl Broker {
     /// Removes a request and cancels its timer. Returns `false` if the request does not exist.
     fn remove_request(&mut self, conn: ConnId, request: u32) -> bool {
         let Some(presence) = self.presence_mut(conn) else { return false };
-        let Some(pending) = presence.requests.remove(&request) else { return false };
+        let Some(pending) = presence.introductions.remove_request(request) else { return false };
 
         let cluster = presence.cluster.clone();
         self.release_request(&cluster, conn, request, &pending);

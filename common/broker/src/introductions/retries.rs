@@ -56,7 +56,7 @@ impl Broker {
         if record.is_target_passive
             && let Some(presence) = self.presence_mut(target)
         {
-            presence.review_at = Some(now + DECLARATION_BACKOFF);
+            presence.classification.schedule_retest(Some(now + DECLARATION_BACKOFF));
         }
 
         let presences = self.presence(requester).zip(self.presence(target));
@@ -71,10 +71,10 @@ impl Broker {
         let requester = self.presence(record.asker)?;
         let target = self.presence(record.target)?;
 
-        let rtt = requester.ping.rtt.max(target.ping.rtt).unwrap_or_default();
+        let rtt = requester.liveness.rtt().max(target.liveness.rtt()).unwrap_or_default();
         let at = record.retry_from? + RETRY_DELAY + rtt * RETRY_ROUND_TRIPS;
         if record.is_target_passive {
-            return target.is_declared_public().then_some((at, Cause::NewInformation));
+            return target.classification.is_declared_public().then_some((at, Cause::NewInformation));
         }
 
         let mut sides = [(requester, target), (target, requester)].into_iter();
@@ -95,5 +95,6 @@ fn may_have_moved(node: &Presence, peer: &Presence) -> bool {
             && !nat.mapping.is_some_and(Mapping::is_symmetric)
     };
 
-    node.behavior.is_some_and(|nat| nat.early_inbound == Some(true)) && peer.behavior.is_some_and(can_guess)
+    node.addresses.behavior().is_some_and(|nat| nat.early_inbound == Some(true))
+        && peer.addresses.behavior().is_some_and(can_guess)
 }

@@ -18,7 +18,7 @@ impl Broker {
     /// Retries a member's own requests, for example after its candidates have changed.
     pub(crate) fn retry_own_requests(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
-        self.plan_review(now, conn, Review::OwnRequests, presence.requests.len());
+        self.plan_review(now, conn, Review::OwnRequests, presence.introductions.requests().len());
     }
 
     /// Retries the requests that are waiting for a member, after it has joined or its candidates
@@ -43,7 +43,9 @@ impl Broker {
     pub(crate) fn run_review(&mut self, now: Instant, conn: ConnId, review: Review) {
         let Some(presence) = self.presence(conn) else { return };
         let requests = match review {
-            Review::OwnRequests => presence.requests.keys().map(|request| (conn, *request)).collect(),
+            Review::OwnRequests => {
+                presence.introductions.requests().keys().map(|request| (conn, *request)).collect()
+            }
             Review::WaitingRequests => self.waiting_for(presence),
             Review::Relays => return self.review_relays(now, conn),
         };

@@ -13,6 +13,7 @@ use meetpoint_proto::{Mapping, NatBehavior, TicketId};
 
 use crate::Broker;
 use crate::api::{ConnId, Event, Output};
+use crate::classification::Trigger;
 use crate::introductions::candidates::window;
 use crate::introductions::introduce::Cause;
 use crate::state::{Presence, Ticket, Timer};
@@ -25,7 +26,7 @@ impl Broker {
     /// symmetric, the nodes are reintroduced.
     pub(crate) fn handle_nat_behavior(&mut self, now: Instant, conn: ConnId, behavior: NatBehavior) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        let previous = presence.behavior.replace(behavior);
+        let previous = presence.addresses.replace_behavior(behavior);
         let is_correction = previous.is_some_and(|previous| previous.mapping.is_none())
             && behavior.mapping.is_some_and(Mapping::is_symmetric);
 
@@ -35,7 +36,7 @@ impl Broker {
         }
 
         let Some(presence) = self.presence(conn) else { return };
-        let tickets: Vec<TicketId> = presence.requested.iter().chain(&presence.targeted).copied().collect();
+        let tickets: Vec<TicketId> = presence.introductions.tickets().copied().collect();
         for ticket in tickets {
             self.schedule_retry(now, ticket);
 
@@ -49,11 +50,14 @@ impl Broker {
             let Some(requester) = self.presence(requester_conn) else { continue };
             let Some(target) = self.presence(target_conn) else { continue };
 
-            let are_both_known = requester.behavior.is_some() && target.behavior.is_some();
+            let are_both_known =
+                requester.addresses.behavior().is_some() && target.addresses.behavior().is_some();
             let has_capacity = self.has_ticket_capacity(requester, target);
             let is_either_symmetric = self.clusters.get(&requester.cluster).is_some_and(|cluster| {
                 let effective = cluster.config.effective;
-                [requester, target].iter().any(|node| window(effective, node, node.behavior).is_some())
+                [requester, target]
+                    .iter()
+                    .any(|node| window(effective, node, node.addresses.behavior()).is_some())
             });
 
             if let Some(record) = self.tickets.get_mut(&ticket) {
@@ -79,7 +83,7 @@ impl Broker {
     ) {
         let Some(presence) = self.presence(conn) else { return };
 
-        let tickets = presence.requested.iter().chain(&presence.targeted);
+        let tickets = presence.introductions.tickets();
         let pairs: BTreeSet<(ConnId, ConnId)> = tickets
             .filter_map(|ticket| self.tickets.get(ticket))
             .filter(|record| record.direct_after.is_none())
@@ -91,8 +95,8 @@ impl Broker {
             let Some(target) = self.presence(target_conn) else { continue };
 
             let peer = if requester_conn == conn { target } else { requester };
-            let shares_family = peer.mappings_or_claim().any(|addr| addr.is_ipv4() == is_ipv4);
-            let has_address = was_claimed && peer.accepts_claims();
+            let shares_family = peer.addresses.observed_or_claimed().any(|addr| addr.is_ipv4() == is_ipv4);
+            let has_address = was_claimed && peer.addresses.accepts_claims();
             if shares_family && !has_address && self.has_ticket_capacity(requester, target) {
                 self.introduce(now, requester_conn, target_conn, Cause::NewInformation);
             }
@@ -107,7 +111,8 @@ impl Broker {
         let Some(presence) = self.presence(conn) else { return };
 
         let targets: BTreeSet<ConnId> = presence
-            .requested
+            .introductions
+            .outgoing()
             .iter()
             .filter_map(|ticket| self.tickets.get(ticket))
             .filter(|record| record.direct_after.is_none())
@@ -126,9 +131,10 @@ impl Broker {
 
     /// Returns whether both nodes are below their limits on active tickets.
     pub(crate) fn has_ticket_capacity(&self, requester: &Presence, target: &Presence) -> bool {
-        requester.requested.len() < self.limits.tickets_per_asker
-            && target.targeted.len() < self.limits.tickets_per_target
-            && requester.requested.intersection(&target.targeted).count() < self.limits.tickets_per_pair
+        requester.introductions.outgoing().len() < self.limits.tickets_per_asker
+            && target.introductions.incoming().len() < self.limits.tickets_per_target
+            && requester.introductions.tickets_to(&target.introductions).count()
+                < self.limits.tickets_per_pair
     }
 
     /// Handles one node's report of a ticket's outcome.
@@ -170,7 +176,7 @@ impl Broker {
         let TicketOutcome::Direct { elapsed_ms } = outcome else {
             // The requester could not reach a target that is considered reachable.
             if is_target_passive && is_from_requester {
-                self.doubt_proof(now, target);
+                self.classify(now, target, Trigger::NotReachedByPeer);
             }
             return;
         };
@@ -182,9 +188,8 @@ impl Broker {
         }
 
         self.end_ticket(ticket);
-        if is_target_passive && let Some(presence) = self.presence_mut(target) {
-            presence.reached_by = Some(ticket);
-            self.review_openness(now, target);
+        if is_target_passive {
+            self.classify(now, target, Trigger::ReachedByPeer(ticket));
         }
     }
 
@@ -211,13 +216,10 @@ impl Broker {
         self.timers.set(Timer::Retry(ticket), None);
         self.timers.set(Timer::Expiring(ticket), None);
 
-        if let Some(requester) = self.presence_mut(record.asker) {
-            requester.requested.remove(&ticket);
-            requester.shrink();
-        }
-        if let Some(target) = self.presence_mut(record.target) {
-            target.targeted.remove(&ticket);
-            target.shrink();
+        for conn in [record.asker, record.target] {
+            if let Some(presence) = self.presence_mut(conn) {
+                presence.introductions.remove_ticket(ticket);
+            }
         }
 
         Some(record)

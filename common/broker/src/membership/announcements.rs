@@ -18,9 +18,9 @@ use meetpoint_proto::rules::Admission;
 use meetpoint_proto::{ClusterName, Code, NodeId};
 
 use crate::Broker;
-use crate::admission::rules::{AdmissionResult, Claims};
+use crate::admission::rules::AdmissionResult;
 use crate::api::{AnnouncedNode, Census, Event, NotAnnounced, Output, PeerView, Stamp};
-use crate::state::{AnnouncedPresence, LatestAnnouncement, Timer};
+use crate::state::{AnnouncedPresence, Claims, LatestAnnouncement, Timer};
 
 /// How long an announcement counts. A node that repeats it every half minute may lose two.
 pub const ANNOUNCED_FOR: Duration = Duration::from_secs(90);
@@ -151,7 +151,7 @@ impl Broker {
                 name: presence.name.clone(),
                 source: conn.source.ip(),
                 is_connected: true,
-                rtt: presence.ping.rtt,
+                rtt: presence.liveness.rtt(),
                 since: presence.since,
                 heard: self.last_heard(presence),
                 said,

@@ -74,7 +74,7 @@ impl Broker {
         let Some(cluster) = self.clusters.get_mut(cluster) else { return };
         cluster.directory = None;
         let frame: Arc<str> = encode(message).into();
-        let is_awake = |conn: &ConnId| matches!(self.conns.get(conn).map(|state| &state.phase), Some(Phase::Member(member)) if !member.is_dormant);
+        let is_awake = |conn: &ConnId| matches!(self.conns.get(conn).map(|state| &state.phase), Some(Phase::Member(member)) if !member.liveness.is_dormant());
         let others = cluster.subscribers.iter().filter(|other| **other != except && is_awake(other));
         let sends = others.map(|other| Output::SendFrame { conn: *other, frame: Arc::clone(&frame) });
         self.outputs.extend(sends);

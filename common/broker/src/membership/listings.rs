@@ -67,7 +67,10 @@ impl Cluster {
         let is_candidate = peer.announced
             || (from.owner().is_some() && from.owner() == to.owner())
             || from.shareable_tags().any(|tag| to.subject.attributes().tags.contains(tag));
-        is_candidate && !viewer.is_dormant && viewer.node != peer.node && self.access.reaches(from, to, false)
+        is_candidate
+            && !viewer.liveness.is_dormant()
+            && viewer.node != peer.node
+            && self.access.reaches(from, to, false)
     }
 }
 

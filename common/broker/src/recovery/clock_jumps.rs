@@ -41,11 +41,10 @@ impl Broker {
 
     fn renew_outdated(&mut self, now: Instant, conn: ConnId) {
         if let Some(presence) = self.presence_mut(conn) {
-            // A renewal that is in flight still uses the old time.
-            (presence.is_outdated, presence.renewing) = (true, false);
+            presence.certificate.note_clock_jump();
         }
         self.renew(conn);
-        if self.presence(conn).is_some_and(|presence| !presence.renewing) {
+        if self.presence(conn).is_some_and(|presence| !presence.certificate.is_renewing()) {
             self.rejoin(now, conn);
         }
     }

@@ -98,7 +98,9 @@ impl Broker {
         request: u32,
         node: Option<NodeId>,
     ) -> bool {
-        let Some(asker) = self.presence(conn).filter(|asker| asker.requests.contains_key(&request)) else {
+        let Some(asker) =
+            self.presence(conn).filter(|asker| asker.introductions.requests().contains_key(&request))
+        else {
             return false;
         };
         let after_start = self.returns.as_ref().and_then(|Returns { until, left, .. }| {

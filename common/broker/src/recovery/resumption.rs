@@ -21,31 +21,19 @@ use meetpoint_proto::wire::{
 use meetpoint_proto::{Certificate, EffectiveNetwork, PresenceId};
 
 use crate::Broker;
-use crate::admission::rules::{AdmissionResult, Claims};
+use crate::admission::rules::AdmissionResult;
 use crate::api::{AdmitRequest, ConnId, Output, StunCredential};
-use crate::state::{Phase, Presence, Timer};
+use crate::state::{Identity, Liveness, MemberCertificate, Phase, Presence, Timer};
 
 impl Broker {
     /// Gives a member's record to the server that holds its connection.
     pub(crate) fn record(&mut self, conn: ConnId) {
         let is_resumable = self.conns.get(&conn).is_some_and(|state| state.is_resumable);
-        let takes_resumption = |presence: &&Presence| is_resumable && presence.revision >= TAKES_RESUMPTION;
+        let takes_resumption = |presence: &&Presence| is_resumable && presence.supports(TAKES_RESUMPTION);
         let Some(presence) = self.presence(conn).filter(takes_resumption) else { return };
-        let Presence { revision, instance, ephemeral, declared, node_addr, local_ip, .. } = *presence;
-        let certificate = presence.certificate.clone();
-        let page = presence.is_page();
+
         let origin = self.conns.get(&conn).and_then(|state| state.origin.as_deref().map(str::to_owned));
-        let record = PresenceRecord {
-            certificate,
-            revision,
-            instance,
-            ephemeral,
-            declared,
-            node_addr,
-            local_ip,
-            page,
-            origin,
-        };
+        let record = presence.identity.to_record(presence.certificate.text().clone(), origin);
         self.outputs.push_back(Output::Record { conn, record: Box::new(record) });
     }
 
@@ -60,12 +48,10 @@ impl Broker {
             self.set_origin(conn, origin);
         }
 
-        let is_page = record.page;
-        let Some((mut presence, is_visitor)) = self.presence_from(now, record) else {
+        let Some((presence, is_visitor)) = self.presence_from(now, conn, record) else {
             return self.abandon(now, conn);
         };
         let Some(state) = self.conns.get_mut(&conn) else { return };
-        presence.page_ip = is_page.then_some(state.source.ip());
 
         let request = AdmitRequest {
             conn,
@@ -73,7 +59,7 @@ impl Broker {
             cluster: presence.cluster.clone(),
             node: presence.node,
             name: presence.name.clone(),
-            ephemeral: presence.ephemeral,
+            ephemeral: presence.identity.is_ephemeral(),
             renamable: false,
             declared: None,
             class: None,
@@ -82,7 +68,7 @@ impl Broker {
             profile: Profile::default(),
             admission: None,
             pass: None,
-            visitor_until_unix_s: is_visitor.then_some(presence.certificate.not_after_unix_s),
+            visitor_until_unix_s: is_visitor.then_some(presence.certificate.not_after_unix_s()),
             name_holder: None,
             is_resumed: true,
         };
@@ -90,11 +76,18 @@ impl Broker {
         self.outputs.push_back(Output::Admit(Box::new(request)));
     }
 
-    /// The presence that a record begins, and whether it is a visitor's. `None` if this broker does not serve the record's cluster.
-    fn presence_from(&mut self, now: Instant, record: PresenceRecord) -> Option<(Presence, bool)> {
-        let PresenceRecord {
-            certificate, revision, instance, ephemeral, declared, node_addr, local_ip, ..
-        } = record;
+    /// Creates the session from a record, and returns whether it belongs to a visitor. Returns
+    /// `None` if this broker does not serve the record's cluster.
+    fn presence_from(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        record: PresenceRecord,
+    ) -> Option<(Presence, bool)> {
+        let source = self.conns.get(&conn).map(|state| state.source.ip());
+        let identity = Identity::from_record(&record, source);
+        let certificate = record.certificate;
+
         let who = (certificate.cluster.parse().ok()?, certificate.node_id, certificate.name.parse().ok()?);
         let home = self.clusters.get(&who.0)?.config.home;
         if let Some(home) = &home {
@@ -103,16 +96,12 @@ impl Broker {
         }
         let capabilities =
             certificate.capabilities.iter().map(|word| word.parse().ok()).collect::<Option<_>>()?;
+        let certificate = MemberCertificate::new(certificate, capabilities);
+
         let id = PresenceId::from_bytes(self.random());
         let presence = Presence {
-            revision,
-            instance,
-            ephemeral,
-            declared,
-            node_addr,
-            capabilities,
-            is_unconfirmed: true,
-            ..Presence::new(now, id, who, certificate, local_ip)
+            liveness: Liveness::resumed(now),
+            ..Presence::new(now, id, who, identity, certificate)
         };
         Some((presence, home.is_some()))
     }
@@ -139,9 +128,12 @@ impl Broker {
         presence: &Presence,
         credential: Option<StunCredential>,
     ) -> Option<(Resumption, AdmissionResult)> {
-        let (source, cluster) = (self.conns.get(&conn)?.source.ip(), self.clusters.get(&presence.cluster)?);
-        let (now_unix_ms, until_unix_s) = (self.unix_ms(now), presence.certificate.not_after_unix_s);
-        let result = AdmissionResult::new(&cluster.config, source, &Claims::from(presence));
+        let source = self.conns.get(&conn)?.source.ip();
+        let cluster = self.clusters.get(&presence.cluster)?;
+        let now_unix_ms = self.unix_ms(now);
+        let until_unix_s = presence.certificate.not_after_unix_s();
+
+        let result = AdmissionResult::new(&cluster.config, source, &presence.identity.claims());
         let effective = cluster.config.effective;
         let has_rules = cluster.access.rules.is_some();
         let stun = self.stun_access(conn, cluster, credential, presence.is_page());
@@ -169,13 +161,13 @@ impl Broker {
         (!is_hindered).then_some((resumption, result))
     }
 
-    /// Takes a message of a member that has not answered its resumption. Anything but that answer was meant for an earlier broker, and
-    /// the node says it again.
+    /// Handles a message from a member that has not confirmed its resumption. Any message other
+    /// than the confirmation was meant for an earlier broker, and the node sends it again.
     pub(crate) fn confirm(&mut self, conn: ConnId, message: &ClientMessage) {
         let is_answer =
             |presence: &&mut Presence| *message == ClientMessage::Resumed { session: presence.id };
         if let Some(presence) = self.presence_mut(conn).filter(is_answer) {
-            presence.is_unconfirmed = false;
+            presence.liveness.confirm_resumption();
             self.timers.set(Timer::Handshake(conn), None);
         }
     }

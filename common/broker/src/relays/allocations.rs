@@ -17,10 +17,9 @@ use meetpoint_proto::{ClusterName, NodeId, PresenceId, TicketId, addr};
 use crate::Broker;
 use crate::api::ConnId;
 use crate::relays::member_relay::is_on_member_relay;
-use crate::state::RelayAllocation;
 
-/// How long an allocation counts before the node itself has told its addresses, which takes a round trip. If the node has
-/// deleted the allocation before that, it is forgotten then.
+/// How long an allocation counts before the node has reported it, which takes a round trip. This
+/// bounds the lifetime of an allocation that the node deletes without ever reporting it.
 const MAX_UNREPORTED_TIME: Duration = Duration::from_secs(3);
 
 impl Broker {
@@ -40,26 +39,26 @@ impl Broker {
         self.send(conn, ServerMessage::RelayQuota { exhausted });
     }
 
-    /// A node tells its relayed addresses.
+    /// Handles a member's report of its relayed addresses.
     pub(crate) fn relay_candidates(&mut self, now: Instant, conn: ConnId, relays: Vec<SocketAddr>) {
         let relays = self.own_relays(conn, relays);
         let Some(presence) = self.presence_mut(conn) else { return };
-        let before = presence.relayed(now);
-        presence
-            .relay_allocation
-            .take_if(|relay_allocation| relay_allocation.relayed.iter().all(|addr| relays.contains(addr)));
-        presence.relays = relays;
+        let before = presence.relays.addrs(now);
+        presence.relays.report_addrs(relays);
+
         self.send_relay_list(conn);
         self.show_if_changed(now, conn, &before);
     }
 
-    /// The relay has granted a node an allocation. Its peers are told now, a round trip before the node can tell it.
+    /// Handles an allocation that a relay has granted. The node's peers are notified now, a round
+    /// trip before the node can report it.
     pub(crate) fn allocated(&mut self, now: Instant, presence: PresenceId, relayed: Vec<SocketAddr>) {
         let Some(&conn) = self.presences.get(&presence) else { return };
         let relayed = self.own_relays(conn, relayed);
         let Some(presence) = self.presence_mut(conn) else { return };
-        let before = presence.relayed(now);
-        presence.relay_allocation = Some(RelayAllocation { relayed, until: now + MAX_UNREPORTED_TIME });
+        let before = presence.relays.addrs(now);
+        presence.relays.note_allocation(relayed, now + MAX_UNREPORTED_TIME);
+
         self.show_if_changed(now, conn, &before);
         self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);
@@ -74,13 +73,13 @@ impl Broker {
         relays.into_iter().map(addr::unmap).filter(fits).take(MAX_RELAYS).collect()
     }
 
-    /// Tells a node's relayed addresses to the peers of its running tickets, if they have changed.
+    /// Sends a node's relayed addresses to the peers of its active tickets, if they have changed.
     fn show_if_changed(&mut self, now: Instant, conn: ConnId, before: &[SocketAddr]) {
         let Some(presence) = self.presence(conn) else { return };
-        if presence.relayed(now) == before {
+        if presence.relays.addrs(now) == before {
             return;
         }
-        let tickets: Vec<TicketId> = presence.requested.iter().chain(&presence.targeted).copied().collect();
+        let tickets: Vec<TicketId> = presence.introductions.tickets().copied().collect();
         for ticket in tickets {
             let Some(record) = self.tickets.get(&ticket) else { continue };
             let other = if record.asker == conn { record.target } else { record.asker };
@@ -88,16 +87,16 @@ impl Broker {
         }
     }
 
-    /// Tells one side of a ticket the other's relayed addresses.
+    /// Sends one side of a ticket the other's relayed addresses.
     pub(crate) fn show_relays(&mut self, now: Instant, of: ConnId, to: ConnId, ticket: TicketId) {
         let Some(presence) = self.presence(of) else { return };
-        let mut relayed = presence.relayed(now);
+        let mut relayed = presence.relays.addrs(now);
         let uses_member_relay = self.pair_uses_member_relay([of, to]);
         relayed.retain(|addr| is_on_member_relay(addr) == uses_member_relay);
 
-        if presence.revision >= TAKES_RELAY_CHOICE {
+        if presence.supports(TAKES_RELAY_CHOICE) {
             // The other allocations are for other pairs.
-            let pair = self.presence(to).and_then(|peer| presence.relay_choice.pairs.get(&peer.node));
+            let pair = self.presence(to).and_then(|peer| presence.relays.pairs().get(&peer.node));
             let key = |addr: &SocketAddr| {
                 relay_key(&self.relays(of).find(|relay| relay.ips.contains(&addr.ip()))?.ips)
             };

@@ -23,7 +23,7 @@ impl Broker {
     pub(crate) fn refresh_member_relay(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
 
-        if presence.is_page() || presence.relays.iter().any(is_on_member_relay) {
+        if presence.is_page() || presence.relays.reported().iter().any(is_on_member_relay) {
             self.offer_member_relay(now, conn);
         }
     }
@@ -36,8 +36,8 @@ impl Broker {
 
         for conn in pair {
             let Some(presence) = self.presence(conn) else { continue };
-            let is_due = presence.member_relay_offered_at.is_none_or(|at| at + OFFER_INTERVAL <= now);
-            if is_due && !presence.relayed(now).iter().any(is_on_member_relay) {
+            let is_due = presence.relays.is_member_relay_offer_due(now, OFFER_INTERVAL);
+            if is_due && !presence.relays.addrs(now).iter().any(is_on_member_relay) {
                 self.offer_member_relay(now, conn);
             }
         }
@@ -51,12 +51,12 @@ impl Broker {
     fn offer_member_relay(&mut self, now: Instant, conn: ConnId) {
         let is_private = self.effective_of(conn) == Some(EffectiveNetwork::Private);
         let Some(presence) = self.presence_mut(conn) else { return };
-        if !is_private || presence.revision < TAKES_PAGES {
+        if !is_private || !presence.supports(TAKES_PAGES) {
             return;
         }
 
-        presence.member_relay_offered_at = Some(now);
-        let until_unix_s = presence.certificate.not_after_unix_s;
+        presence.relays.note_member_relay_offer(now);
+        let until_unix_s = presence.certificate.not_after_unix_s();
         let output = Output::MemberRelay { conn, presence: presence.id, until_unix_s };
         self.outputs.push_back(output);
     }
@@ -70,10 +70,11 @@ impl Broker {
 
         let is_private = uses_member_relay(cluster.config.effective, requester, target);
         let lacks_allocation =
-            |node: &&Presence| (is_private || node.is_page()) && node.relayed(now).is_empty();
-        let Presence { name, revision, .. } = [requester, target].into_iter().find(lacks_allocation)?;
+            |node: &&Presence| (is_private || node.is_page()) && node.relays.addrs(now).is_empty();
+        let node = [requester, target].into_iter().find(lacks_allocation)?;
+        let name = &node.name;
 
-        Some(if *revision < TAKES_PAGES {
+        Some(if !node.supports(TAKES_PAGES) {
             format!(
                 "{name} runs a version that cannot reach web pages in a private cluster; upgrade that node"
             )

@@ -15,7 +15,7 @@ use meetpoint_proto::{NodeId, TicketId};
 
 use crate::Broker;
 use crate::api::ConnId;
-use crate::state::{RelayedPair, Review};
+use crate::state::Review;
 
 /// The gain for which a pair moves, besides a third of its round trip.
 const MIN_GAIN_US: u64 = 10_000;
@@ -40,13 +40,11 @@ impl Broker {
         self.round_trips.note(&cluster, source, &known);
         if let Some(presence) = self.presence_mut(conn) {
             // A seed may link to a new leader after the node has reported it.
-            presence.relay_choice.rtts = rtts;
-            presence.relay_choice.rtts.truncate(MAX_RELAYS);
-            presence.relay_choice.rtts.shrink_to_fit();
+            presence.relays.report_rtts(rtts);
         }
         self.send_relay_list(conn);
 
-        let pairs = self.presence(conn).map_or(0, |presence| presence.relay_choice.pairs.len());
+        let pairs = self.presence(conn).map_or(0, |presence| presence.relays.pairs().len());
         self.plan_review(now, conn, Review::Relays, pairs);
     }
 
@@ -60,26 +58,22 @@ impl Broker {
     ) {
         self.make_room_for_reports(now, conn, &peer);
         let Some(presence) = self.presence_mut(conn) else { return };
-        let pairs = &mut presence.relay_choice.pairs;
-        pairs.remove(&peer);
-        if relays.is_empty() {
-            return;
+        presence.relays.report_pair(peer, relays, failed);
+
+        if !relays.is_empty() {
+            self.choose_relays(now, conn, peer);
         }
-        let relays = relays.iter().copied().take(RELAYS_PER_PAIR).collect();
-        let failed = failed.iter().copied().take(MAX_RELAYS).collect();
-        pairs.insert(peer, RelayedPair { relays, failed, is_told: false });
-        self.choose_relays(now, conn, peer);
     }
 
     /// Chooses anew for a member's pairs, and has it leave a draining relay.
     pub(crate) fn review_relays(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
-        let peers: Vec<NodeId> = presence.relay_choice.pairs.keys().copied().collect();
+        let peers: Vec<NodeId> = presence.relays.pairs().keys().copied().collect();
         let is_draining = |ip| {
             self.relay_states(conn)
                 .any(|(relay, state)| state == RelayState::Draining && relay.ips.contains(&ip))
         };
-        if !peers.is_empty() || presence.relays.iter().any(|addr| is_draining(addr.ip())) {
+        if !peers.is_empty() || presence.relays.reported().iter().any(|addr| is_draining(addr.ip())) {
             self.send_relay_list(conn);
         }
         for peer in peers {
@@ -94,11 +88,10 @@ impl Broker {
         let Some(relays) = self.best_relays(sides) else { return };
         let mut is_news = false;
         for (conn, peer) in sides {
-            let pair =
-                self.presence_mut(conn).and_then(|presence| presence.relay_choice.pairs.get_mut(&peer));
-            let Some(pair) = pair.filter(|pair| !pair.is_told || pair.relays != relays) else { continue };
-            pair.relays.clone_from(&relays);
-            pair.is_told = true;
+            if !self.presence_mut(conn).is_some_and(|presence| presence.relays.select(peer, &relays)) {
+                continue;
+            }
+
             is_news = true;
             self.send_relay_list(conn);
             self.send(conn, ServerMessage::RelayChoice { peer, relays: relays.clone() });
@@ -112,7 +105,7 @@ impl Broker {
     /// Adds the chosen relays to the running tickets of a pair.
     fn show_chosen(&mut self, now: Instant, asker: ConnId, target: ConnId) {
         let (Some(from), Some(to)) = (self.presence(asker), self.presence(target)) else { return };
-        for ticket in from.requested.intersection(&to.targeted).copied().collect::<Vec<TicketId>>() {
+        for ticket in from.introductions.tickets_to(&to.introductions).copied().collect::<Vec<TicketId>>() {
             self.show_relays(now, asker, target, ticket);
             self.show_relays(now, target, asker, ticket);
         }
@@ -121,13 +114,13 @@ impl Broker {
     /// `None` unless both sides have reported the pair.
     fn best_relays(&self, sides: [(ConnId, NodeId); 2]) -> Option<Vec<IpAddr>> {
         let [own, other] = sides.map(|(conn, peer)| {
-            let member = &self.presence(conn)?.relay_choice;
-            Some((member, member.pairs.get(&peer)?))
+            let member = &self.presence(conn)?.relays;
+            Some((member, member.pairs().get(&peer)?))
         });
         let both = [own?, other?];
         let rated = self.relay_states(sides[0].0).filter_map(|(relay, state)| {
             let relay = relay_key(&relay.ips)?;
-            let measured = both.iter().filter(|(member, _)| !member.rtts.is_empty());
+            let measured = both.iter().filter(|(member, _)| member.has_rtts());
             let rtt_us =
                 measured.map(|(member, _)| u64::from(member.rtt_us(relay).unwrap_or(MAX_RTT_US))).sum();
             if both.iter().all(|(_, pair)| !pair.failed.contains(&relay)) {
@@ -137,7 +130,7 @@ impl Broker {
             (state == RelayState::Open).then_some(Rated { relay, state: RelayState::Full, rtt_us: u64::MAX })
         });
         // A report may have crossed a newer choice.
-        let (_, current) = both.iter().max_by_key(|(_, pair)| pair.is_told)?;
+        let (_, current) = both.iter().max_by_key(|(_, pair)| pair.is_sent)?;
         Some(choose(rated.collect(), &current.relays))
     }
 }

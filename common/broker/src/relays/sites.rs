@@ -204,7 +204,7 @@ impl Broker {
     /// Idle members are not updated until their next introduction.
     pub(crate) fn send_relay_list(&mut self, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
-        if presence.revision < TAKES_RELAY_CHOICE || cluster.config.effective == EffectiveNetwork::Private {
+        if !presence.supports(TAKES_RELAY_CHOICE) || cluster.config.effective == EffectiveNetwork::Private {
             return;
         }
 
@@ -215,14 +215,13 @@ impl Broker {
             .filter(|(_, state)| *state != RelayState::Open)
             .filter_map(|(relay, _)| relay_key(&relay.ips))
             .collect();
-        if presence.relay_choice.told_servers == server_keys && presence.relay_choice.told_closed == closed {
+        if presence.relays.has_list(&server_keys, &closed) {
             return;
         }
 
         let servers = self.other_servers(conn).map(|(stun, relay)| server_access(stun, relay)).collect();
         if let Some(presence) = self.presence_mut(conn) {
-            presence.relay_choice.told_servers = server_keys;
-            presence.relay_choice.told_closed.clone_from(&closed);
+            presence.relays.note_list_sent(server_keys, &closed);
         }
         self.send(conn, ServerMessage::Relays { servers, closed });
     }

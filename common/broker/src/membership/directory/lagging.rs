@@ -26,7 +26,7 @@ impl Cluster {
     /// The version of an awake member, unless it is the current one.
     fn stale_version<'a>(&self, member: &'a Presence) -> Option<&'a DirectoryVersion> {
         let told = member.access.told.as_ref()?;
-        (!member.is_dormant && !Arc::ptr_eq(told, &self.versions.current)).then_some(told)
+        (!member.liveness.is_dormant() && !Arc::ptr_eq(told, &self.versions.current)).then_some(told)
     }
 
     /// Whether a peer's entry has changed since the member's version.
@@ -103,7 +103,7 @@ impl Broker {
         self.plan_lag_search(now, name);
         for conn in step {
             if let Some((member, cluster)) = self.with_cluster(conn)
-                && member.is_delegated
+                && member.liveness.is_delegated()
                 && cluster.stale_version(member).is_some()
             {
                 self.outputs.push_back(Output::Holder { conn, order: HolderOrder::Report });
