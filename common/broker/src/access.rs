@@ -114,7 +114,7 @@ impl Broker {
             self.update_member(now, conn, attributes);
             if is_renewed {
                 // Peers that verify this node stop trusting it when their copy of the pass expires.
-                self.describe_in_rooms(now, conn);
+                self.update_room_entries(now, conn);
                 self.announce(conn);
             }
             return;
@@ -164,7 +164,7 @@ impl Broker {
         let has_left = self.leave_forbidden_rooms(now, conn);
         self.review_permits_of(now, &name, node, is_changed || has_left);
         if is_changed {
-            self.describe_in_rooms(now, conn);
+            self.update_room_entries(now, conn);
             self.retry_own_requests(now, conn);
             self.retry_waiting_for(now, conn);
         }

@@ -130,9 +130,9 @@ impl Broker {
             ClientMessage::Pass { pass } => self.next_pass(now, conn, pass),
             ClientMessage::WatchPermits { peers } => self.watch_permits(now, conn, peers),
             ClientMessage::EnterRoom { room, metadata, stay } => {
-                self.enter_room(now, conn, &room, metadata, stay);
+                self.handle_enter_room(now, conn, &room, metadata, stay);
             }
-            ClientMessage::LeaveRoom { room } => self.exit_room(now, conn, &room),
+            ClientMessage::LeaveRoom { room } => self.handle_leave_room(now, conn, &room),
             ClientMessage::BlackHole { peer, drops } => self.note_black_hole(conn, peer, drops),
             ClientMessage::RateLimited { peer, limit } => self.note_rate_limit(now, conn, peer, limit),
             ClientMessage::Ping { seq } => self.send(conn, ServerMessage::Pong { seq }),

@@ -46,14 +46,14 @@ impl Broker {
         members.into_iter().flat_map(BTreeMap::values).map(|entry| &entry.member)
     }
 
-    /// The rooms that a node is in.
+    /// Returns the rooms that a node is in.
     #[must_use]
     pub fn rooms_of(&self, cluster: &ClusterName, node: &NodeId) -> Vec<String> {
         let standing = self.clusters.get(cluster).and_then(|cluster| self.standing(cluster, node));
         standing.into_iter().flat_map(|standing| &standing.rooms).cloned().collect()
     }
 
-    /// The other nodes in a node's rooms.
+    /// Returns the other nodes in a node's rooms.
     #[must_use]
     pub fn room_mates(&self, cluster: &ClusterName, node: &NodeId) -> BTreeSet<NodeId> {
         self.rooms_of(cluster, node)
@@ -65,7 +65,8 @@ impl Broker {
             .collect()
     }
 
-    pub(crate) fn enter_room(
+    /// Handles a member's request to enter a room.
+    pub(crate) fn handle_enter_room(
         &mut self,
         now: Instant,
         conn: ConnId,
@@ -76,13 +77,18 @@ impl Broker {
         let profile = Profile { metadata, ..Profile::default() };
         let checked = self.check_entry(now, conn, room, &profile, stay);
         self.note_entry(now, conn, stay.is_some(), checked.as_ref().err());
+
         if let Err(refusal) = checked {
-            // The answer to the longest request has to fit a frame too.
+            // The response to the longest request has to fit in a frame too.
             let shown: String = room.chars().take(16 * MAX_NAME_LEN).collect();
             self.send_update(now, conn, frame(&shown, RoomUpdate::Refused(refusal)));
-            return self.leave_room(now, conn, room, Departure::Denied);
+            if self.end_room_membership(now, conn, room, Departure::Denied) {
+                self.rooms_changed(now, conn, true);
+            }
+            return;
         }
-        self.describe(now, conn, room, profile.metadata);
+
+        self.write_room_entry(now, conn, room, profile.metadata);
         let members = self.cluster_of(conn).and_then(|cluster| cluster.access.rooms.get(room));
         let others = members.into_iter().flatten().filter(|(other, _)| **other != conn);
         let pages = pages(room, others.map(|(_, entry)| entry.json.as_str()));
@@ -112,6 +118,7 @@ impl Broker {
         let now_unix_s = self.unix_ms(now) / 1000;
         let member = self.with_cluster_mut(conn).filter(|(_, cluster)| cluster.config.home.is_none());
         let (presence, cluster) = member.ok_or_else(|| Refusal::new(Code::NotHome))?;
+
         check_room_name(room)
             .map_err(|error| Refusal { hint: error.to_string(), ..Refusal::new(Code::BadName) })?;
         profile.check().map_err(|error| Refusal::new(Code::BadMessage).detail(error))?;
@@ -133,6 +140,7 @@ impl Broker {
         if is_new && cluster.access.rooms.get(room).is_some_and(|members| members.len() >= MAX_ROOM_MEMBERS) {
             return Err(Refusal::new(Code::RoomFull));
         }
+
         presence.access.entries.take(now).map_err(|next| {
             Refusal::new(Code::RateLimited)
                 .detail("the node is entering rooms too frequently")
@@ -140,8 +148,14 @@ impl Broker {
         })
     }
 
-    /// Writes a member's entry in a room, and tells the others if it is news.
-    fn describe(&mut self, now: Instant, conn: ConnId, room: &str, metadata: BTreeMap<String, String>) {
+    /// Writes a member's entry in a room, and notifies the other members if it has changed.
+    fn write_room_entry(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        room: &str,
+        metadata: BTreeMap<String, String>,
+    ) {
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
         let standing = &mut presence.access.standing;
         standing.former_rooms.remove(room);
@@ -153,6 +167,7 @@ impl Broker {
             metadata,
             pass: standing.pass_for_peers(),
         };
+
         let json = encode(&member);
         let members = cluster.access.rooms.entry(room.to_owned()).or_default();
         let is_news = members.remove(&conn).is_none_or(|entry| entry.json != json);
@@ -164,63 +179,68 @@ impl Broker {
             self.outputs.push_back(event);
         }
         if is_news {
-            self.tell_room(now, others, &frame(room, RoomUpdate::Joined(vec![member])));
+            self.notify_room(now, others, &frame(room, RoomUpdate::Joined(vec![member])));
         }
     }
 
-    /// Tells a member's rooms its new attributes.
-    pub(crate) fn describe_in_rooms(&mut self, now: Instant, conn: ConnId) {
+    /// Updates a member's entries in all of its rooms after its attributes have changed.
+    pub(crate) fn update_room_entries(&mut self, now: Instant, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
         let entry = |room: &String| {
             Some((room.clone(), cluster.access.rooms.get(room)?.get(&conn)?.member.metadata.clone()))
         };
         let entries: Vec<_> = presence.access.standing.rooms.iter().filter_map(entry).collect();
+
         for (room, metadata) in entries {
-            self.describe(now, conn, &room, metadata);
+            self.write_room_entry(now, conn, &room, metadata);
         }
     }
 
-    /// Takes a member out of a room at its request, and confirms that.
-    pub(crate) fn exit_room(&mut self, now: Instant, conn: ConnId, room: &str) {
-        if check_room_name(room).is_ok() {
-            self.leave_room(now, conn, room, Departure::Left);
-            self.send_update(now, conn, frame(room, RoomUpdate::Exited));
+    /// Handles a member's request to leave a room, and confirms it.
+    pub(crate) fn handle_leave_room(&mut self, now: Instant, conn: ConnId, room: &str) {
+        if check_room_name(room).is_err() {
+            return;
         }
-    }
 
-    fn leave_room(&mut self, now: Instant, conn: ConnId, room: &str, departure: Departure) {
-        if self.take_room(now, conn, room, departure) {
+        if self.end_room_membership(now, conn, room, Departure::Left) {
             self.rooms_changed(now, conn, true);
         }
+        self.send_update(now, conn, frame(room, RoomUpdate::Exited));
     }
 
-    /// Takes a member out of the rooms that it may no longer be in. True if there were any; the caller reviews the permits.
+    /// Removes a member from the rooms that it may no longer be in. Returns whether there were any,
+    /// in which case the caller must review its permits.
     pub(crate) fn leave_forbidden_rooms(&mut self, now: Instant, conn: ConnId) -> bool {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return false };
         let standing = &presence.access.standing;
         let rules = cluster.access.rules.as_deref();
         let rooms: Vec<String> =
             standing.rooms.iter().filter(|room| !standing.may_enter(rules, room)).cloned().collect();
+
         for room in &rooms {
-            self.take_room(now, conn, room, Departure::Denied);
+            self.end_room_membership(now, conn, room, Departure::Denied);
             self.send_update(now, conn, frame(room, RoomUpdate::Refused(forbidden(room))));
         }
+
         !rooms.is_empty()
     }
 
-    /// False if the room did not count for the member.
-    fn take_room(&mut self, now: Instant, conn: ConnId, room: &str, departure: Departure) -> bool {
+    /// Removes a room from a member's current or former rooms, and deletes its entry there. Returns
+    /// whether it had the room, in which case the caller must review its permits.
+    fn end_room_membership(&mut self, now: Instant, conn: ConnId, room: &str, departure: Departure) -> bool {
         let Some(presence) = self.presence_mut(conn) else { return false };
         if !presence.access.standing.rooms.remove(room) {
             return presence.access.standing.former_rooms.remove(room);
         }
         let name = presence.cluster.clone();
         // A node that has lost its permission may continue with a new pass.
-        self.remove_from_room(now, &name, room, conn, departure, departure != Departure::Denied);
+        self.delete_room_entry(now, &name, room, conn, departure, departure != Departure::Denied);
         true
     }
 
-    pub(crate) fn remove_from_room(
+    /// Deletes a connection's entry from a room's table and notifies the remaining members. The
+    /// node's own list of rooms is not changed, so this also works after its session has ended.
+    pub(crate) fn delete_room_entry(
         &mut self,
         now: Instant,
         name: &ClusterName,
@@ -232,6 +252,7 @@ impl Broker {
         let Some(cluster) = self.clusters.get_mut(name) else { return };
         let Some(members) = cluster.access.rooms.get_mut(room) else { return };
         let Some(RoomEntry { member, .. }) = members.remove(&conn) else { return };
+
         self.outputs.push_back(event(name, room, &member, Some(departure), members.len()));
         if departure == Departure::Disconnected {
             cluster.access.room_returns.note_disconnect(now, room, member.id);
@@ -242,11 +263,11 @@ impl Broker {
         } else if departure != Departure::Closed {
             // Reporting each departure from a closing room would take a message for every pair.
             let others = members.keys().copied().collect();
-            self.tell_room(now, others, &left_frame(room, member.id, is_final));
+            self.notify_room(now, others, &left_frame(room, member.id, is_final));
         }
     }
 
-    fn tell_room(&mut self, now: Instant, members: Vec<ConnId>, frame: &Arc<str>) {
+    fn notify_room(&mut self, now: Instant, members: Vec<ConnId>, frame: &Arc<str>) {
         for conn in members {
             self.send_update(now, conn, Arc::clone(frame));
         }
@@ -256,6 +277,7 @@ impl Broker {
         let Some(presence) = self.presence(conn).filter(|_| self.has_rules(conn)) else { return };
         let name = presence.cluster.clone();
         let node = presence.node;
+
         self.review_permits_of(now, &name, node, has_left);
         self.retry_own_requests(now, conn);
         self.retry_waiting_for(now, conn);

@@ -74,7 +74,7 @@ impl Broker {
         let name = &presence.cluster;
         let node = presence.node;
         for room in &standing.rooms {
-            self.remove_from_room(now, name, room, conn, Departure::Disconnected, is_final);
+            self.delete_room_entry(now, name, room, conn, Departure::Disconnected, is_final);
         }
         let Some(cluster) = self.clusters.get_mut(name) else { return };
         cluster.access.remove_from_groups(&standing, conn);

@@ -84,7 +84,7 @@ impl Broker {
             self.stop_awaiting(now, name, &room, node);
             let Some(cluster) = self.clusters.get_mut(name) else { return };
             if let Some(&conn) = cluster.members.get(&node) {
-                if self.take_room(now, conn, &room, departure) {
+                if self.end_room_membership(now, conn, &room, departure) {
                     let pass =
                         self.presence(conn).and_then(|presence| presence.access.standing.pass.as_ref());
                     let update = RoomUpdate::Refused(ban.refusal(self.unix_ms(now) / 1000, code, pass));
@@ -113,7 +113,7 @@ impl Broker {
         let is_inside = cluster.members.get(&node).is_some_and(|conn| members.contains_key(conn));
         if is_awaited && !is_inside {
             let members = members.keys().copied().collect();
-            self.tell_room(now, members, &super::left_frame(room, node, true));
+            self.notify_room(now, members, &super::left_frame(room, node, true));
         }
     }
 
