@@ -21,42 +21,47 @@ use meetpoint_proto::{ClusterName, Code, NodeId};
 
 use crate::Broker;
 use crate::api::ConnId;
-use crate::state::{Attestation, Cluster, Standing};
+use crate::state::{Attestation, Authorization, Cluster};
 
 impl Broker {
     /// Returns the owner of a node that is online or has recently left.
     #[must_use]
     pub fn owner_of(&self, cluster: &ClusterName, node: &NodeId) -> Option<String> {
-        self.standing(self.clusters.get(cluster)?, node)?.owner().map(str::to_owned)
+        self.authorization(self.clusters.get(cluster)?, node)?.owner().map(str::to_owned)
     }
 
     pub(crate) fn has_rules(&self, conn: ConnId) -> bool {
         self.cluster_of(conn).is_some_and(|cluster| cluster.access.rules.is_some())
     }
 
-    /// The standing of a present or remembered node.
-    pub(crate) fn standing<'a>(&'a self, cluster: &'a Cluster, node: &NodeId) -> Option<&'a Standing> {
+    /// Returns the authorization of a node that is online or in its grace period.
+    pub(crate) fn authorization<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        node: &NodeId,
+    ) -> Option<&'a Authorization> {
         match cluster.members.get(node) {
-            Some(conn) => Some(&self.presence(*conn)?.access.standing),
-            None => cluster.access.absent.get(node)?.standing.as_deref(),
+            Some(conn) => Some(&self.presence(*conn)?.access.authorization),
+            None => cluster.access.absent.get(node)?.authorization.as_deref(),
         }
     }
 
     /// Whether a member may know of a node.
     pub(crate) fn may_know(&self, conn: ConnId, node: &NodeId) -> bool {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return false };
-        let own = &presence.access.standing;
-        let is_known = |peer: &Standing| own.shares_room(peer) || cluster.access.reaches(own, peer, false);
+        let own = &presence.access.authorization;
+        let is_known =
+            |peer: &Authorization| own.shares_room(peer) || cluster.access.reaches(own, peer, false);
         cluster.access.rules.is_none()
             || presence.node == *node
-            || self.standing(cluster, node).is_some_and(is_known)
+            || self.authorization(cluster, node).is_some_and(is_known)
     }
 
     /// Checks a member's action at the server.
     pub(crate) fn authorize(&self, conn: ConnId, action: Action<'_>) -> Result<(), Refusal> {
         if let Some((presence, cluster)) = self.with_cluster(conn)
             && let Some(rules) = &cluster.access.rules
-            && !rules.allows_at_server(&presence.access.standing.subject, action)
+            && !rules.allows_at_server(&presence.access.authorization.subject, action)
         {
             return Err(Refusal::new(Code::AccessDenied).detail(format!("no access rule allows {action}")));
         }
@@ -72,8 +77,8 @@ impl Broker {
         let is_toggled = has_rules != access.rules.is_some();
         access.rules = rules;
         *directory = None;
-        for standing in access.absent.values_mut().filter_map(|absent| absent.standing.as_mut()) {
-            standing.refresh(access.rules.as_deref());
+        for authorization in access.absent.values_mut().filter_map(|absent| absent.authorization.as_mut()) {
+            authorization.refresh(access.rules.as_deref());
         }
         if members.is_empty() && is_toggled {
             // The rules with which a broker starts do not end the recovery.
@@ -83,7 +88,7 @@ impl Broker {
         access.outdated = if has_rules { members.clone() } else { Vec::new() };
         for &conn in &members {
             let Some((presence, cluster)) = self.with_cluster_mut(conn) else { continue };
-            presence.access.standing.refresh(cluster.access.rules.as_deref());
+            presence.access.authorization.refresh(cluster.access.rules.as_deref());
             if is_toggled {
                 if presence.supports(TAKES_PERMITS) {
                     self.send(conn, ServerMessage::Rules { has_rules });
@@ -107,9 +112,9 @@ impl Broker {
         pass: Option<PassTerms>,
     ) {
         if let Some(presence) = self.presence_mut(conn) {
-            let previous = presence.access.standing.pass_for_peers();
-            presence.access.standing.pass = pass;
-            let is_renewed = presence.access.standing.pass_for_peers() != previous;
+            let previous = presence.access.authorization.pass_for_peers();
+            presence.access.authorization.pass = pass;
+            let is_renewed = presence.access.authorization.pass_for_peers() != previous;
 
             self.update_member(now, conn, attributes);
             if is_renewed {
@@ -135,9 +140,11 @@ impl Broker {
         if let Some(&conn) = members.get(&node) {
             return self.update_member(now, conn, attributes);
         }
-        if let Some(standing) = access.absent.get_mut(&node).and_then(|absent| absent.standing.as_mut()) {
-            standing.subject.set_attributes(attributes);
-            standing.refresh(access.rules.as_deref());
+        if let Some(authorization) =
+            access.absent.get_mut(&node).and_then(|absent| absent.authorization.as_mut())
+        {
+            authorization.subject.set_attributes(attributes);
+            authorization.refresh(access.rules.as_deref());
         }
         self.review_permits_of(now, name, node, true);
     }
@@ -147,13 +154,13 @@ impl Broker {
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
         let name = presence.cluster.clone();
         let node = presence.node;
-        let is_changed = *presence.access.standing.subject.attributes() != attributes;
+        let is_changed = *presence.access.authorization.subject.attributes() != attributes;
         let mut viewers = if is_changed { cluster.viewers(presence) } else { Vec::new() };
-        let standing = &mut presence.access.standing;
-        cluster.access.remove_from_groups(standing, conn);
-        standing.subject.set_attributes(attributes);
-        standing.refresh(cluster.access.rules.as_deref());
-        cluster.access.add_to_groups(standing, conn);
+        let authorization = &mut presence.access.authorization;
+        cluster.access.remove_from_groups(authorization, conn);
+        authorization.subject.set_attributes(attributes);
+        authorization.refresh(cluster.access.rules.as_deref());
+        cluster.access.add_to_groups(authorization, conn);
         if is_changed && cluster.access.rules.is_some() {
             viewers.extend(cluster.viewers(presence));
             viewers.sort_unstable();

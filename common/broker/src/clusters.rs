@@ -71,7 +71,7 @@ impl Broker {
         for conn in members {
             let is_public = self.effective_of(conn) == Some(EffectiveNetwork::Public);
             if is_public && self.site(conn).is_none() {
-                self.have_join_anew(now, conn, "the server's address changed, so the node must rejoin");
+                self.force_rejoin(now, conn, "the server's address changed, so the node must rejoin");
             }
         }
     }

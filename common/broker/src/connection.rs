@@ -44,7 +44,7 @@ pub(crate) enum Departure {
 }
 
 impl Broker {
-    /// Whether one more member would be too many.
+    /// Returns whether the limit on online nodes has been reached.
     pub(crate) fn is_full(&self) -> bool {
         self.presences.len() >= self.limits.nodes
     }
@@ -62,6 +62,7 @@ impl Broker {
             self.outputs.push_back(Output::Close { conn });
             return;
         }
+
         self.conns.insert(conn, Conn::new(source, Phase::Greeting));
         self.timers.set(Timer::Handshake(conn), Some(now + self.limits.handshake_timeout));
     }
@@ -154,7 +155,7 @@ impl Broker {
         }
     }
 
-    /// Stores a member's offers. They are only shown to the operator; nothing is decided by them.
+    /// Stores a member's offers. They are only shown to the operator, and affect no decisions.
     fn offers_reported(&mut self, conn: ConnId, mut offers: Vec<Offer>) {
         Offer::limit(&mut offers);
         if let Some(presence) = self.presence_mut(conn) {
@@ -162,21 +163,23 @@ impl Broker {
         }
     }
 
-    /// Ends a connection whose node may come back.
+    /// Closes a connection whose node may reconnect.
     pub(crate) fn close(&mut self, now: Instant, conn: ConnId, refusal: Refusal) {
         if !self.conns.contains_key(&conn) {
             return;
         }
+
         self.send(conn, ServerMessage::Closing(refusal));
         self.outputs.push_back(Output::Close { conn });
         self.drop_conn(now, conn, Departure::Silent);
     }
 
-    /// Ends a connection that is not, or no longer, a member's.
+    /// Rejects a joining node or a member, and closes its connection.
     pub(crate) fn refuse(&mut self, now: Instant, conn: ConnId, refusal: Refusal) {
         if self.is_resuming(conn) {
             return self.abandon(now, conn);
         }
+
         self.conn_refused(now, conn, &refusal);
         let Some(state) = self.conns.get(&conn) else { return };
         let source = state.source;
@@ -194,7 +197,8 @@ impl Broker {
         self.drop_conn(now, conn, Departure::Silent);
     }
 
-    /// Tells the members that this server will shut down, except those at other servers.
+    /// Notifies the members that this server will shut down, except those connected to other
+    /// servers.
     pub(crate) fn drain(&mut self, now: Instant, until: Instant) {
         // Members that move to another server would miss a later choice of relays.
         self.drain_own_relay(now);
@@ -209,7 +213,7 @@ impl Broker {
     pub(crate) fn shutdown(&mut self, now: Instant) {
         let all: Vec<ConnId> = self.conns.keys().copied().collect();
         for cluster in self.clusters.values_mut() {
-            // The members meet again at the next server, so none is told that the others have left its rooms.
+            // The members rejoin their rooms on the next server, so no departures are reported.
             cluster.access.rooms.clear();
         }
         for conn in all {
@@ -235,7 +239,8 @@ impl Broker {
         self.drop_conn(now, conn, departure);
     }
 
-    /// Forgets a connection. If it was a member's, its requests and tickets end, and the other members are told.
+    /// Removes a connection. If it belonged to a member, this cancels the member's requests and
+    /// tickets, and notifies its peers.
     pub(crate) fn drop_conn(&mut self, now: Instant, conn: ConnId, departure: Departure) {
         let Some(state) = self.conns.remove(&conn) else { return };
         for timer in
@@ -247,6 +252,7 @@ impl Broker {
             self.timers.set(timer(conn), None);
         }
         self.take_deferred(conn);
+
         let Phase::Member(mut presence) = state.phase else { return };
         self.sources.leave(state.source.ip());
         self.presences.remove(&presence.id);
@@ -266,6 +272,7 @@ impl Broker {
         cluster.witnesses.remove(&conn);
         cluster.members.remove(&presence.node);
         cluster.names.remove(&presence.name, conn);
+
         let has_rules = cluster.access.rules.is_some();
         let is_graceful = departure == Departure::Goodbye;
         if presence.report.is_some() && !is_graceful {
@@ -295,7 +302,7 @@ impl Broker {
             self.notify_involved(&presence, involved, &message);
         }
 
-        self.end_standing(now, conn, &mut presence, !silent, matches!(departure, Departure::Goodbye));
+        self.end_access(now, conn, &mut presence, !silent, matches!(departure, Departure::Goodbye));
 
         // A node on a congested link replaces a control connection that has stalled.
         let has_lagged = presence.introductions.has_lagged(now, self.limits.idle_timeout);
@@ -304,6 +311,7 @@ impl Broker {
         if is_expected {
             self.retry_waiting_for_absent(now, &presence);
         }
+
         let contenders = presence.liveness.take_contenders();
         self.farewell(now, *presence, is_graceful);
         self.contended_gone(now, contenders);

@@ -303,8 +303,8 @@ impl Introducer {
         let now_unix_s = self.config.now_unix_ms.saturating_add(age_ms) / 1000;
         let verified = Certificate::verify(text, &self.config.cluster_key, now_unix_s).ok();
         let is_revoked = |member: &Certificate| {
-            let told = self.config.revoked.iter().find(|(node, _)| *node == member.node);
-            told.is_some_and(|(_, until_unix_s)| member.not_after_unix_s <= *until_unix_s)
+            let revocation = self.config.revoked.iter().find(|(node, _)| *node == member.node);
+            revocation.is_some_and(|(_, until_unix_s)| member.not_after_unix_s <= *until_unix_s)
         };
         let is_its = |member: &Certificate| {
             member.cluster == self.config.cluster && member.node == peer && !is_revoked(member)

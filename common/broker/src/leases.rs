@@ -176,7 +176,7 @@ impl Broker {
     }
 
     /// The registry has another holder than before, or tells of this one for the first time.
-    pub(crate) fn lease_told(
+    pub(crate) fn handle_lease_holder(
         &mut self,
         now: Instant,
         cluster_name: ClusterName,
@@ -262,7 +262,7 @@ impl Broker {
     /// Has the registry free a lease that was not renewed in time.
     pub(crate) fn lease_due(&mut self, now: Instant, cluster_name: ClusterName, name: LeaseName) {
         let cluster = self.clusters.get(&cluster_name);
-        let again = match cluster.and_then(|cluster| cluster.leases.standing(now, &name)) {
+        let again = match cluster.and_then(|cluster| cluster.leases.authorization(now, &name)) {
             Some(Expiry::Until(until)) => until,
             Some(Expiry::Over { token }) => {
                 self.change_lease(&cluster_name, &name, None, LeaseAct::End { token });

@@ -105,7 +105,8 @@ pub struct Broker {
     rng: ChaCha20Rng,
     /// An instant, and the wall clock's time then.
     wall: Option<(Instant, u64)>,
-    /// An instant and the wall clock's time, when all members last renewed because the clock was set.
+    /// An instant and the wall clock's time, when all members last renewed because the clock was
+    /// set.
     renewed_at: Option<(Instant, u64)>,
     /// `None` until the wall time is known, which is a server's first input.
     returns: Option<Returns>,
@@ -239,9 +240,9 @@ impl Broker {
             Input::Restore { cluster, node } => self.lift_revocation(&cluster, &node),
             Input::EndPresence { cluster, node } => self.end_presence(now, &cluster, &node),
             Input::Renamed { cluster, node } => self.handle_rename(now, &cluster, &node),
-            Input::Announced(told) => self.announced(now, *told),
+            Input::Announced(node) => self.announced(now, *node),
             Input::Departed { cluster, node, stamp } => self.departed(now, &cluster, &node, stamp),
-            Input::Lease { cluster, name, holder } => self.lease_told(now, cluster, name, holder),
+            Input::Lease { cluster, name, holder } => self.handle_lease_holder(now, cluster, name, holder),
             Input::LeaseChanged { change, result } => self.lease_changed(now, *change, result),
             Input::Attested { conn, attributes, pass } => self.attested(now, conn, attributes, pass),
             Input::PassRefused { conn, refusal } => self.pass_refused(conn, refusal),

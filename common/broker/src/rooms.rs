@@ -49,8 +49,8 @@ impl Broker {
     /// Returns the rooms that a node is in.
     #[must_use]
     pub fn rooms_of(&self, cluster: &ClusterName, node: &NodeId) -> Vec<String> {
-        let standing = self.clusters.get(cluster).and_then(|cluster| self.standing(cluster, node));
-        standing.into_iter().flat_map(|standing| &standing.rooms).cloned().collect()
+        let authorization = self.clusters.get(cluster).and_then(|cluster| self.authorization(cluster, node));
+        authorization.into_iter().flat_map(|authorization| &authorization.rooms).cloned().collect()
     }
 
     /// Returns the other nodes in a node's rooms.
@@ -126,15 +126,15 @@ impl Broker {
             cluster.check_stay(now_unix_s, room, presence, &stay)?;
         }
 
-        let standing = &presence.access.standing;
-        if !standing.may_enter(cluster.access.rules.as_deref(), room) {
+        let authorization = &presence.access.authorization;
+        if !authorization.may_enter(cluster.access.rules.as_deref(), room) {
             return Err(forbidden(room));
         }
         // This check comes second so that strangers cannot read the moderator's reason.
-        cluster.access.check_bans(now_unix_s, room, presence.node, standing)?;
+        cluster.access.check_bans(now_unix_s, room, presence.node, authorization)?;
 
-        let is_new = !standing.rooms.contains(room);
-        if is_new && standing.rooms.len() >= MAX_ROOMS_PER_NODE {
+        let is_new = !authorization.rooms.contains(room);
+        if is_new && authorization.rooms.len() >= MAX_ROOMS_PER_NODE {
             return Err(Refusal::new(Code::TooManyRooms));
         }
         if is_new && cluster.access.rooms.get(room).is_some_and(|members| members.len() >= MAX_ROOM_MEMBERS) {
@@ -157,20 +157,20 @@ impl Broker {
         metadata: BTreeMap<String, String>,
     ) {
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
-        let standing = &mut presence.access.standing;
-        standing.former_rooms.remove(room);
-        let has_entered = standing.rooms.insert(room.to_owned());
+        let authorization = &mut presence.access.authorization;
+        authorization.former_rooms.remove(room);
+        let has_entered = authorization.rooms.insert(room.to_owned());
         let member = RoomMember {
             id: presence.node,
             name: presence.name.to_string(),
-            attributes: standing.subject.attributes().clone(),
+            attributes: authorization.subject.attributes().clone(),
             metadata,
-            pass: standing.pass_for_peers(),
+            pass: authorization.pass_for_peers(),
         };
 
         let json = encode(&member);
         let members = cluster.access.rooms.entry(room.to_owned()).or_default();
-        let is_news = members.remove(&conn).is_none_or(|entry| entry.json != json);
+        let has_changed = members.remove(&conn).is_none_or(|entry| entry.json != json);
         let others = members.keys().copied().collect();
         members.insert(conn, RoomEntry { member: member.clone(), json });
 
@@ -178,7 +178,7 @@ impl Broker {
             let event = event(&presence.cluster, room, &member, None, members.len());
             self.outputs.push_back(event);
         }
-        if is_news {
+        if has_changed {
             self.notify_room(now, others, &frame(room, RoomUpdate::Joined(vec![member])));
         }
     }
@@ -189,7 +189,7 @@ impl Broker {
         let entry = |room: &String| {
             Some((room.clone(), cluster.access.rooms.get(room)?.get(&conn)?.member.metadata.clone()))
         };
-        let entries: Vec<_> = presence.access.standing.rooms.iter().filter_map(entry).collect();
+        let entries: Vec<_> = presence.access.authorization.rooms.iter().filter_map(entry).collect();
 
         for (room, metadata) in entries {
             self.write_room_entry(now, conn, &room, metadata);
@@ -212,10 +212,14 @@ impl Broker {
     /// in which case the caller must review its permits.
     pub(crate) fn leave_forbidden_rooms(&mut self, now: Instant, conn: ConnId) -> bool {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return false };
-        let standing = &presence.access.standing;
+        let authorization = &presence.access.authorization;
         let rules = cluster.access.rules.as_deref();
-        let rooms: Vec<String> =
-            standing.rooms.iter().filter(|room| !standing.may_enter(rules, room)).cloned().collect();
+        let rooms: Vec<String> = authorization
+            .rooms
+            .iter()
+            .filter(|room| !authorization.may_enter(rules, room))
+            .cloned()
+            .collect();
 
         for room in &rooms {
             self.end_room_membership(now, conn, room, Departure::Denied);
@@ -229,8 +233,8 @@ impl Broker {
     /// whether it had the room, in which case the caller must review its permits.
     fn end_room_membership(&mut self, now: Instant, conn: ConnId, room: &str, departure: Departure) -> bool {
         let Some(presence) = self.presence_mut(conn) else { return false };
-        if !presence.access.standing.rooms.remove(room) {
-            return presence.access.standing.former_rooms.remove(room);
+        if !presence.access.authorization.rooms.remove(room) {
+            return presence.access.authorization.former_rooms.remove(room);
         }
         let name = presence.cluster.clone();
         // A node that has lost its permission may continue with a new pass.

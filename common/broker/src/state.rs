@@ -31,7 +31,7 @@ use meetpoint_proto::{Capability, ClusterName, LeaseName, NodeId, NodeName, Pres
 use crate::api::{AdmissionProof, ConnId, Site};
 
 pub(crate) use access::{
-    AbsentNode, Attestation, ClusterAccess, GRACE, PeerExpiry, RoomEntry, Standing, Watch,
+    AbsentNode, Attestation, Authorization, ClusterAccess, GRACE, PeerExpiry, RoomEntry, Watch,
 };
 pub(crate) use announced::{AnnouncedPresence, LatestAnnouncement};
 pub(crate) use class_counts::ClassCounts;
@@ -200,7 +200,7 @@ pub(crate) enum Timer {
     UnknownPeers(ConnId),
     /// The next listings follow new rules.
     Listings(ClusterName),
-    /// The next members are told of a removal.
+    /// The next members are notified of a removal.
     Removals(ClusterName),
     /// The next members are checked for an outdated directory.
     Lagging(ClusterName),

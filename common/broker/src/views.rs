@@ -18,10 +18,10 @@ impl Broker {
     /// The class of each member of all clusters, and whether it can only be relayed.
     pub fn classes(&self) -> impl Iterator<Item = (Option<NetworkClass>, bool)> + '_ {
         let counts = &self.class_counts.0;
-        let judged: usize = counts.iter().map(|(_, count)| count).sum();
+        let classified: usize = counts.iter().map(|(_, count)| count).sum();
         let classes =
             counts.iter().flat_map(|(found, count)| repeat_n((Some(found.class), found.relayed), *count));
-        classes.chain(repeat_n((None, false), self.presences.len().saturating_sub(judged)))
+        classes.chain(repeat_n((None, false), self.presences.len().saturating_sub(classified)))
     }
 
     /// The broker's limits.

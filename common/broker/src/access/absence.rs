@@ -22,14 +22,15 @@ use crate::state::{AbsentNode, GRACE, Presence, Timer};
 const LEADERLESS_GRACE: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl Broker {
-    /// Says whether the server is one of several and serves alone. Absent nodes then keep their permits, since they may be at the others.
+    /// Sets whether this is a replicated server that is serving without a leader. Absent nodes then
+    /// keep their permits, since they may be connected to the other servers.
     #[must_use]
     pub fn with_leaderless(self, is_leaderless: bool) -> Self {
         Self { is_leaderless, ..self }
     }
 
-    /// Gives a presence that begins its standing.
-    pub(crate) fn begin_standing(&mut self, now: Instant, conn: ConnId, presence: &mut Presence) {
+    /// Sets up the authorization of a session that is starting.
+    pub(crate) fn begin_access(&mut self, now: Instant, conn: ConnId, presence: &mut Presence) {
         let attestation = self.conns.get_mut(&conn).and_then(|state| state.attestation.take());
         let attestation = attestation.map(|boxed| *boxed).unwrap_or_default();
         let now_unix_s = self.unix_ms(now) / 1000;
@@ -42,13 +43,13 @@ impl Broker {
             presence.identity.note_pass();
         }
         presence.access.is_returning = presence.liveness.is_unconfirmed();
-        let standing = &mut presence.access.standing;
-        standing.subject = Subject::new(presence.name.as_str(), attestation.attributes);
-        standing.pass = attestation.pass;
-        if let Some(before) = before.and_then(|absent| absent.standing) {
-            standing.former_rooms = before.former_rooms;
-            standing.former_rooms.retain(|room| {
-                cluster.access.removal(now_unix_s, room, presence.node, standing.pass.as_ref()).is_none()
+        let authorization = &mut presence.access.authorization;
+        authorization.subject = Subject::new(presence.name.as_str(), attestation.attributes);
+        authorization.pass = attestation.pass;
+        if let Some(before) = before.and_then(|absent| absent.authorization) {
+            authorization.former_rooms = before.former_rooms;
+            authorization.former_rooms.retain(|room| {
+                cluster.access.removal(now_unix_s, room, presence.node, authorization.pass.as_ref()).is_none()
             });
             cluster.access.rejoined.insert(presence.node);
 
@@ -57,12 +58,12 @@ impl Broker {
             let until = self.timers.get(&timer).map(|until| until.min(now + GRACE));
             self.timers.set(timer, until);
         }
-        standing.refresh(cluster.access.rules.as_deref());
-        cluster.access.add_to_groups(standing, conn);
+        authorization.refresh(cluster.access.rules.as_deref());
+        cluster.access.add_to_groups(authorization, conn);
     }
 
     /// Takes a presence that has ended out of rooms and watches, and begins its grace period.
-    pub(crate) fn end_standing(
+    pub(crate) fn end_access(
         &mut self,
         now: Instant,
         conn: ConnId,
@@ -70,19 +71,19 @@ impl Broker {
         has_exited: bool,
         is_final: bool,
     ) {
-        let mut standing = std::mem::take(&mut presence.access.standing);
+        let mut authorization = std::mem::take(&mut presence.access.authorization);
         let name = &presence.cluster;
         let node = presence.node;
-        for room in &standing.rooms {
+        for room in &authorization.rooms {
             self.delete_room_entry(now, name, room, conn, Departure::Disconnected, is_final);
         }
         let Some(cluster) = self.clusters.get_mut(name) else { return };
-        cluster.access.remove_from_groups(&standing, conn);
+        cluster.access.remove_from_groups(&authorization, conn);
         cluster.access.rejoined.remove(&node);
         for peer in presence.access.watched.keys() {
             cluster.access.watches.remove(&(*peer, conn));
         }
-        if !cluster.access.needs_permit(&standing) {
+        if !cluster.access.needs_permit(&authorization) {
             for watcher in cluster.access.watchers(node) {
                 self.unwatch(watcher, node);
             }
@@ -90,17 +91,17 @@ impl Broker {
         }
         let timer = Timer::Grace(Box::new((name.clone(), node)));
         let pass_end_ms =
-            standing.pass.as_ref().map_or(u64::MAX, |pass| pass.until_unix_s.saturating_mul(1000));
+            authorization.pass.as_ref().map_or(u64::MAX, |pass| pass.until_unix_s.saturating_mul(1000));
         let grace = if self.is_leaderless { LEADERLESS_GRACE } else { GRACE };
         let until = now + grace.min(Duration::from_millis(pass_end_ms.saturating_sub(self.unix_ms(now))));
         // Repeated joins must not keep a node in a room unseen.
-        let running = self.timers.get(&timer).filter(|_| !standing.former_rooms.is_empty());
+        let running = self.timers.get(&timer).filter(|_| !authorization.former_rooms.is_empty());
         self.timers.set(timer, Some(running.map_or(until, |running| running.min(until))));
-        let rooms = std::mem::take(&mut standing.rooms).into_iter();
-        let rooms = rooms.chain(std::mem::take(&mut standing.former_rooms));
-        standing.former_rooms = rooms.take(MAX_ROOMS_PER_NODE).collect();
+        let rooms = std::mem::take(&mut authorization.rooms).into_iter();
+        let rooms = rooms.chain(std::mem::take(&mut authorization.former_rooms));
+        authorization.former_rooms = rooms.take(MAX_ROOMS_PER_NODE).collect();
         let absent = AbsentNode {
-            standing: Some(Box::new(standing)),
+            authorization: Some(Box::new(authorization)),
             presence: Some(presence.id),
             instance: presence.identity.instance(),
             is_overdue: false,
@@ -156,17 +157,17 @@ impl Broker {
         self.timers.set(Timer::Grace(Box::new((name.clone(), node))), None);
         let Some(cluster) = self.clusters.get_mut(name) else { return };
         cluster.access.rejoined.remove(&node);
-        let standing = if let Some(&conn) = cluster.members.get(&node) {
-            self.presence_mut(conn).map(|presence| &mut presence.access.standing)
+        let authorization = if let Some(&conn) = cluster.members.get(&node) {
+            self.presence_mut(conn).map(|presence| &mut presence.access.authorization)
         } else if let Some(absent) = cluster.access.absent.get_mut(&node) {
             absent.is_overdue = true;
-            absent.standing.take_if(|standing| standing.pass.is_some());
-            absent.standing.as_deref_mut()
+            absent.authorization.take_if(|authorization| authorization.pass.is_some());
+            absent.authorization.as_deref_mut()
         } else {
             None
         };
-        if let Some(standing) = standing {
-            standing.former_rooms.clear();
+        if let Some(authorization) = authorization {
+            authorization.former_rooms.clear();
         }
         self.review_permits_of(now, name, node, false);
     }

@@ -30,7 +30,7 @@ impl Broker {
     fn ask_pass(&mut self, now: Instant, conn: ConnId, pass: Pass) -> Result<(), Refusal> {
         let Some(presence) = self.presence_mut(conn) else { return Ok(()) };
         check_length(&pass)?;
-        if presence.access.standing.pass.is_none() {
+        if presence.access.authorization.pass.is_none() {
             return Err(Refusal::new(Code::BadPass)
                 .detail("cannot renew the pass because the node joined without one"));
         }
@@ -55,7 +55,7 @@ impl Broker {
 
     /// The end of a member's pass, in seconds since 1970.
     pub(crate) fn pass_end(&self, conn: ConnId) -> Option<u64> {
-        Some(self.presence(conn)?.access.standing.pass.as_ref()?.until_unix_s)
+        Some(self.presence(conn)?.access.authorization.pass.as_ref()?.until_unix_s)
     }
 
     /// Ends a presence whose certificate or pass has run out.
@@ -74,13 +74,12 @@ impl Broker {
         let Some(cluster) = self.clusters.get(name) else { return };
         let access = &cluster.access;
         let present = access.owned_by(Some(owner)).iter().filter_map(|conn| Some(self.presence(*conn)?.node));
-        let absent = access
-            .absent
-            .iter()
-            .filter_map(|(node, absent)| (absent.standing.as_ref()?.owner() == Some(owner)).then_some(*node));
+        let absent = access.absent.iter().filter_map(|(node, absent)| {
+            (absent.authorization.as_ref()?.owner() == Some(owner)).then_some(*node)
+        });
         let nodes: Vec<NodeId> = present.chain(absent).collect();
         // A peer that this broker has never seen may be the owner's.
-        let unknown = access.watches.iter().filter(|(peer, _)| self.standing(cluster, peer).is_none());
+        let unknown = access.watches.iter().filter(|(peer, _)| self.authorization(cluster, peer).is_none());
         for (peer, conn) in unknown.copied().collect::<Vec<_>>() {
             self.deny(now, conn, peer);
         }

@@ -25,10 +25,11 @@ const MAX_WATCHES: usize = 1 << 20;
 const RESERVED_WATCHES: usize = 64;
 
 impl Cluster {
-    /// Whether a member may ask for another. The receiver of a one-way rule may while the caller has a path to it.
+    /// Returns whether a member may connect to another. The receiver of a one-way rule may do so
+    /// while the caller has a path to it.
     pub(crate) fn may_ask(&self, asker: &Presence, target: &Presence) -> bool {
-        let own = &asker.access.standing;
-        let peer = &target.access.standing;
+        let own = &asker.access.authorization;
+        let peer = &target.access.authorization;
         let share_room = own.shares_room(peer);
         self.access.reaches(own, peer, share_room)
             || (target.access.watched.contains_key(&asker.node) && self.access.reaches(peer, own, share_room))
@@ -36,14 +37,14 @@ impl Cluster {
 
     /// The permit in an introduction.
     pub(crate) fn first_permit(&self, own: &Presence, peer: &Presence) -> Option<Box<Permit>> {
-        let own = &own.access.standing;
-        let peer = &peer.access.standing;
+        let own = &own.access.authorization;
+        let peer = &peer.access.authorization;
         self.access.needs_permit(peer).then(|| Box::new(self.access.permit(own, peer, own.shares_room(peer))))
     }
 
     /// False if the member would get a permit that could not be withdrawn.
     pub(crate) fn has_watch_for(&self, own: &Presence, peer: &Presence) -> bool {
-        self.can_watch(own, &peer.node, MAX_WATCHES) || !self.access.needs_permit(&peer.access.standing)
+        self.can_watch(own, &peer.node, MAX_WATCHES) || !self.access.needs_permit(&peer.access.authorization)
     }
 
     fn can_watch(&self, own: &Presence, peer: &NodeId, limit: usize) -> bool {
@@ -102,7 +103,8 @@ impl Broker {
         }
     }
 
-    /// Ends the watch for a path that has ended, unless that report may have crossed a new introduction.
+    /// Ends the watch for a path that has ended, unless that report may have crossed a new
+    /// introduction.
     pub(crate) fn release_watch(&mut self, now: Instant, conn: ConnId, peer: NodeId) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
         let Some(watch) = presence.access.watched.get(&peer) else { return };
@@ -133,7 +135,8 @@ impl Broker {
         }
     }
 
-    /// Evaluates the watched pairs of one node. `is_strict`: it may have lost a right, so no answer waits for the recovery.
+    /// Evaluates the watched pairs of one node. If `is_strict` is set, the node may have lost a
+    /// permission, so no result waits for the recovery.
     pub(crate) fn review_permits_of(
         &mut self,
         now: Instant,
@@ -195,10 +198,10 @@ impl Broker {
         if access.rules.is_some() && absent.is_some_and(|absent| absent.is_overdue) {
             return Some(Permit::default());
         }
-        let Some(peer) = self.standing(cluster, peer) else {
+        let Some(peer) = self.authorization(cluster, peer) else {
             return (absent.is_some() || (access.rules.is_some() && !may_wait)).then(Permit::default);
         };
-        let own = &own.access.standing;
+        let own = &own.access.authorization;
         let permit = access.permit(own, peer, own.shares_room(peer));
         let awaits_room = may_wait && permit != access.permit(own, peer, true);
         (!awaits_room).then_some(permit)

@@ -23,11 +23,12 @@ use crate::Broker;
 use crate::api::ConnId;
 use crate::state::{Contender, Phase, Timer};
 
-/// How long a member has to answer: TCP can repeat a lost packet twice.
+/// How long a member has to respond. TCP can retransmit a lost packet twice in this time.
 const LIVENESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Broker {
-    /// Has the registry admit a node that has proven its key, unless another process with this key is a member.
+    /// Requests admission for a node that has proven its key, unless another process with this key
+    /// is online.
     pub(crate) fn admit(&mut self, now: Instant, conn: ConnId) {
         match self.other_process(conn) {
             Some((member, refusal)) => self.contend(now, conn, member, refusal),
@@ -35,7 +36,8 @@ impl Broker {
         }
     }
 
-    /// The member with the key of a joining node, if that is another process, and the refusal for the node if the member answers.
+    /// Returns the member that has a joining node's key if it is another process, and the error to
+    /// send the node if that member responds.
     pub(crate) fn other_process(&self, conn: ConnId) -> Option<(ConnId, Refusal)> {
         let Phase::Admitting(joining) = &self.conns.get(&conn)?.phase else { return None };
         let member = *self.clusters.get(&joining.cluster)?.members.get(&joining.hello.node_id)?;
@@ -43,7 +45,7 @@ impl Broker {
         is_other.then(|| (member, key_in_use(&joining.hello)))
     }
 
-    /// The registry says that another node has the name.
+    /// Handles a join that the registry has rejected because another node has the name.
     pub(crate) fn name_refused(&mut self, now: Instant, conn: ConnId, mut refusal: Refusal) {
         let Some(Phase::Admitting(joining)) = self.conns.get(&conn).map(|state| &state.phase) else {
             return self.refuse(now, conn, refusal);
@@ -73,12 +75,12 @@ impl Broker {
         };
         let Some(presence) = self.presence_mut(member) else { return };
         if presence.liveness.add_contender(conn) {
-            self.ask(now, member);
+            self.send_ping(now, member);
             self.timers.set(Timer::Liveness(member), Some(now + LIVENESS_TIMEOUT));
         }
     }
 
-    /// A member has answered: the nodes that want its key or its name are refused.
+    /// Rejects the nodes that want a member's key or name, after the member has responded.
     pub(crate) fn contended_alive(&mut self, now: Instant, member: ConnId) {
         self.timers.set(Timer::Liveness(member), None);
         let Some(presence) = self.presence_mut(member) else { return };
@@ -90,7 +92,7 @@ impl Broker {
         }
     }
 
-    /// The member is gone: the joins of the nodes that have waited for it go on.
+    /// Continues the joins that were waiting for a member, after its session has ended.
     pub(crate) fn contended_gone(&mut self, now: Instant, contenders: Vec<ConnId>) {
         for conn in contenders {
             let Some(state) = self.conns.get_mut(&conn) else { continue };
@@ -103,7 +105,8 @@ impl Broker {
     }
 }
 
-/// Nodes of earlier releases do not know the code, and would try again for ever.
+/// Builds the error for a key that is in use. Older nodes do not know its code and would retry
+/// forever, so they receive `Replaced`.
 fn key_in_use(hello: &Hello) -> Refusal {
     let mut refusal = Refusal::new(Code::KeyInUse);
     if hello.page {

@@ -15,7 +15,7 @@ use crate::api::{ConnId, Event, Output};
 use crate::state::{Conn, Identity, MemberCertificate, Observation, Phase, Presence};
 
 impl Broker {
-    /// Begins a presence without a join.
+    /// Starts a session without a join handshake.
     pub(crate) fn proven(
         &mut self,
         now: Instant,
@@ -29,18 +29,21 @@ impl Broker {
         let Some(cluster) = self.clusters.get(&member.cluster).filter(|_| !is_full) else {
             return self.turn_away(conn, Code::ServerFull);
         };
+
         let same_node = cluster.members.get(&member.node).copied();
         let same_name = cluster.names.holder(&member.name);
-        // A name may have passed to another node. The newest certificate tells whose it is.
+        // The name may have moved to another node. The newest certificate determines its owner.
         let made =
             |conn: ConnId| self.presence(conn).map(|presence| presence.certificate.text().not_before_unix_s);
         let is_outdated = same_name.filter(|_| same_name != same_node).and_then(made);
         if is_outdated.is_some_and(|made_s| made_s > member.not_before_unix_s) {
             return self.turn_away(conn, Code::NameTaken);
         }
+
         for old in [same_node, same_name].into_iter().flatten() {
             self.close(now, old, Refusal::new(Code::Replaced));
         }
+
         let who = (member.cluster.clone(), member.node, member.name.clone());
         let certificate = MemberCertificate::new(certificate, Vec::new());
         let mut presence = Presence::new(now, id, who, Identity::guest(source.ip()), certificate);
@@ -51,6 +54,7 @@ impl Broker {
         let phase = Phase::Member(Box::new(presence));
         self.conns.insert(conn, Conn::new(source, phase));
         self.set_membership_timer(now, conn, member.not_after_unix_s);
+
         let Certificate { cluster, node, name, .. } = member;
         if let Some(known) = self.clusters.get_mut(&cluster) {
             known.members.insert(node, conn);

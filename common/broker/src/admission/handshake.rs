@@ -516,7 +516,7 @@ impl Broker {
         mut presence: Presence,
         result: &AdmissionResult,
     ) {
-        self.begin_standing(now, conn, &mut presence);
+        self.begin_access(now, conn, &mut presence);
         let name = presence.cluster.clone();
         let node = presence.node;
         self.end_announced_presence(&presence.cluster, &presence.node, true);
@@ -566,7 +566,7 @@ impl Broker {
         if result.class().is_none() {
             self.announce(conn);
         }
-        self.ask(now, conn);
+        self.send_ping(now, conn);
         self.classify(now, conn, Trigger::Joined(*result));
         self.refresh_member_relay(now, conn);
         self.retry_waiting_for(now, conn);

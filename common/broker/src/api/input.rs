@@ -25,7 +25,7 @@ use super::Output;
 use super::{HolderReport, LeaseChange, LeaseChanged, LeaseHolder, RoomBan, RoomBanKey, Seeds};
 use crate::api::origin::OriginPattern;
 
-/// One control connection, numbered by the shell. A number is never used again.
+/// One control connection, numbered by the I/O layer. A number is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u64);
 
@@ -36,10 +36,11 @@ pub enum Input {
     Opened {
         /// The connection's number.
         conn: ConnId,
-        /// The connection's source address, as the shell sees it behind trusted proxies.
+        /// The connection's source address, as the I/O layer sees it behind trusted proxies.
         source: SocketAddr,
     },
-    /// A node has come by way of another server, whose STUN server and relay it uses. Follows [`Input::Opened`].
+    /// A node has come by way of another server, whose STUN server and relay it uses. Follows
+    /// [`Input::Opened`].
     Site {
         /// The connection.
         conn: ConnId,
@@ -51,12 +52,14 @@ pub enum Input {
         /// The connection.
         conn: ConnId,
     },
-    /// A server holds the connection beyond the end of this broker, and wants [`Output::Record`]. Follows [`Input::Opened`].
+    /// A server holds the connection beyond the end of this broker, and wants [`Output::Record`].
+    /// Follows [`Input::Opened`].
     Resumable {
         /// The connection.
         conn: ConnId,
     },
-    /// The connection was a member's at an earlier broker. Follows [`Input::Resumable`], and stands for the node's join.
+    /// The connection was a member's at an earlier broker. Follows [`Input::Resumable`], and stands
+    /// for the node's join.
     Resume {
         /// The connection.
         conn: ConnId,
@@ -105,7 +108,7 @@ pub enum Input {
     Closed {
         /// The connection.
         conn: ConnId,
-        /// What the shell knows about the cause.
+        /// What the I/O layer knows about the cause.
         cause: Disconnect,
     },
     /// Answers [`Output::Admit`]: the join is stored, durably.
@@ -130,7 +133,8 @@ pub enum Input {
         /// The particulars, for the node.
         detail: Option<String>,
     },
-    /// Answers [`Output::Admit`]: too many joins from this source have failed, so this one has to wait.
+    /// Answers [`Output::Admit`]: too many joins from this source have failed, so this one has to
+    /// wait.
     Held {
         /// The connection.
         conn: ConnId,
@@ -141,7 +145,8 @@ pub enum Input {
     Credential {
         /// The connection.
         conn: ConnId,
-        /// The STUN credential of the presence. `None`: it could not be made, and the node has to join anew.
+        /// The STUN credential of the presence. `None`: it could not be made, and the node has to
+        /// join anew.
         credential: Option<StunCredential>,
     },
     /// Answers [`Output::Search`].
@@ -180,9 +185,10 @@ pub enum Input {
         /// The relayed addresses.
         relayed: Vec<SocketAddr>,
     },
-    /// Makes a connection a member's at once, where a peer introducer uses the broker: the connection itself has proven the
-    /// node's key, and the shell has verified its certificate. It stands for [`Input::Opened`] and the whole join. Such a
-    /// member is not asked for anything, and is told about introductions only.
+    /// Makes a connection a member's at once, where a peer introducer uses the broker: the
+    /// connection itself has proven the node's key, and the I/O layer has verified its certificate.
+    /// It stands for [`Input::Opened`] and the whole join. Such a member is not asked for anything,
+    /// and is told about introductions only.
     Proven {
         /// The connection.
         conn: ConnId,
@@ -198,10 +204,11 @@ pub enum Input {
         /// Milliseconds since 1970.
         unix_ms: u64,
     },
-    /// A cluster was added or has changed. If its effective network has changed, its members are judged again and stay
-    /// connected.
+    /// A cluster was added or has changed. If its effective network has changed, its members are
+    /// reevaluated and stay connected.
     Cluster(ClusterConfig),
-    /// The present addresses of a cluster's seeds. If they have changed, members are told and stay connected.
+    /// The present addresses of a cluster's seeds. If they have changed, members are told and stay
+    /// connected.
     Seeds {
         /// The cluster.
         cluster: ClusterName,
@@ -210,8 +217,8 @@ pub enum Input {
     },
     /// Where this server relays, if it does. Comes before the first cluster.
     Relay(RelayAccess),
-    /// This server's STUN servers and its relay have other addresses. Members that use them have to join anew, and learn them
-    /// that way.
+    /// This server's STUN servers and its relay have other addresses. Members that use them have to
+    /// join anew, and learn them that way.
     Moved(Site),
     /// The sites of the service's other servers that are up.
     Servers(Vec<Arc<Site>>),
@@ -224,7 +231,8 @@ pub enum Input {
         /// In the order of [`Input::Servers`].
         others: Vec<u64>,
     },
-    /// A cluster is no longer served. Its members are refused, and so are nodes that are just joining it.
+    /// A cluster is no longer served. Its members are refused, and so are nodes that are just
+    /// joining it.
     ClusterGone {
         /// The cluster.
         cluster: ClusterName,
@@ -242,11 +250,12 @@ pub enum Input {
     NotRenewed {
         /// The connection.
         conn: ConnId,
-        /// The reason. [`Code::Removed`] ends the presence; after any other code the node asks again.
+        /// The reason. [`Code::Removed`] ends the presence; after any other code the node asks
+        /// again.
         code: Code,
     },
-    /// The operator has removed a node, now or before this start. It is refused, and members are told, until its last
-    /// certificate has ended.
+    /// The operator has removed a node, now or before this start. It is refused, and members are
+    /// told, until its last certificate has ended.
     Revoke {
         /// The cluster.
         cluster: ClusterName,
@@ -255,7 +264,8 @@ pub enum Input {
         /// When its last certificate ends, in seconds since 1970.
         until_unix_s: u64,
     },
-    /// The home server of a foreign cluster has removed a node. The shell has verified the cluster's signature.
+    /// The home server of a foreign cluster has removed a node. The I/O layer has verified the
+    /// cluster's signature.
     ForeignRevocation {
         /// The cluster.
         cluster: ClusterName,
@@ -283,7 +293,7 @@ pub enum Input {
         /// The node.
         node: NodeId,
     },
-    /// A registered node announces itself. The shell has verified its signature.
+    /// A registered node announces itself. The I/O layer has verified its signature.
     Announced(Box<AnnouncedNode>),
     /// A node that has announced itself leaves. Its control connection, if it has one, stays open.
     Departed {
@@ -294,8 +304,8 @@ pub enum Input {
         /// When the node signed the message. `None`: somebody else speaks for the node.
         stamp: Option<Stamp>,
     },
-    /// The holder of a lease, as the registry has it: at the start, and whenever that changes. The lease gets its whole
-    /// TTL from now.
+    /// The holder of a lease, as the registry has it: at the start, and whenever that changes. The
+    /// lease gets its whole TTL from now.
     Lease {
         /// The cluster.
         cluster: ClusterName,
@@ -304,14 +314,16 @@ pub enum Input {
         /// `None`: the lease is free.
         holder: Option<LeaseHolder>,
     },
-    /// Answers [`Output::Lease`]. If the holder has changed, [`Input::Lease`] comes before or soon after.
+    /// Answers [`Output::Lease`]. If the holder has changed, [`Input::Lease`] comes before or soon
+    /// after.
     LeaseChanged {
         /// The change, as it was asked for.
         change: Box<LeaseChange>,
         /// The result.
         result: Result<LeaseChanged, Code>,
     },
-    /// Directly precedes [`Input::Admitted`] if the node has attributes or a pass, and the [`Input::Renewed`] of a next pass.
+    /// Directly precedes [`Input::Admitted`] if the node has attributes or a pass, and the
+    /// [`Input::Renewed`] of a next pass.
     Attested {
         /// The connection.
         conn: ConnId,
@@ -327,7 +339,8 @@ pub enum Input {
         /// The reason.
         refusal: Refusal,
     },
-    /// A cluster's access rules: directly after its first [`Input::Cluster`], and whenever they change.
+    /// A cluster's access rules: directly after its first [`Input::Cluster`], and whenever they
+    /// change.
     Rules {
         /// The cluster.
         cluster: ClusterName,
@@ -343,7 +356,8 @@ pub enum Input {
         /// The node's owner and tags.
         attributes: Attributes,
     },
-    /// The nodes of an owner lose their presences and permits. The registry refuses their next joins.
+    /// The nodes of an owner lose their presences and permits. The registry refuses their next
+    /// joins.
     LockOut {
         /// The cluster.
         cluster: ClusterName,
@@ -410,8 +424,8 @@ pub struct AnnouncedNode {
     pub presence: PresenceId,
     /// The message's source address.
     pub source: IpAddr,
-    /// When the node signed the message: an earlier message has no effect after it. `None`: somebody else speaks for the node, by
-    /// another clock.
+    /// When the node signed the message: an earlier message has no effect after it. `None`:
+    /// somebody else speaks for the node, by another clock.
     pub stamp: Option<Stamp>,
     /// The node's description of itself, within its bounds.
     pub said: Announcement,
@@ -445,8 +459,8 @@ pub struct ClusterConfig {
     pub effective: EffectiveNetwork,
     /// Signs certificates and welcomes; welcomes only, if `home` is given.
     pub key: SigningKey,
-    /// The cluster's public key, if this is a foreign server. Then nodes are admitted by the certificates that they show,
-    /// and nothing about them is stored.
+    /// The cluster's public key, if this is a foreign server. Then nodes are admitted by the
+    /// certificates that they show, and nothing about them is stored.
     pub home: Option<PublicKey>,
     /// Nodes may join without a token or secret.
     pub open_join: bool,
@@ -471,7 +485,8 @@ impl std::fmt::Debug for ClusterConfig {
 /// How nodes use this server's relay.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RelayAccess {
-    /// The IPs of relayed addresses; none if the server does not relay. No other address is shown to peers as a relayed one.
+    /// The IPs of relayed addresses; none if the server does not relay. No other address is shown
+    /// to peers as a relayed one.
     pub ips: Vec<IpAddr>,
     /// The port for TCP.
     pub tcp: Option<u16>,

@@ -25,8 +25,8 @@ pub struct Seeds {
     pub lans: Vec<RangeInclusive<Ipv4Addr>>,
 }
 
-/// A seed with a STUN server and a relay of its own. The shell has the key for its credentials, and adds the passwords to the
-/// broker's messages.
+/// A seed with a STUN server and a relay of its own. The I/O layer has the key for its credentials,
+/// and adds the passwords to the broker's messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinkedSeed {
     /// The seed's name.
@@ -35,7 +35,8 @@ pub struct LinkedSeed {
     pub site: Site,
     /// The TLS identity of its relay.
     pub fingerprint: Fingerprint,
-    /// When the link was opened. Each new link is a change, because the seed may have been restarted.
+    /// When the link was opened. Each new link is a change, because the seed may have been
+    /// restarted.
     pub since: Instant,
     /// Whether the seed takes pairs. A change is told only to the pairs that it concerns.
     pub state: RelayState,

@@ -21,11 +21,12 @@ use crate::api::{ConnId, Output};
 use crate::source::same_site;
 use crate::state::{Cluster, DialBack};
 
-/// Seeds that send one dial-back. The node may use one for STUN and another as its relay.
+/// The number of seeds that send each dial-back. The node may use one for STUN and another as its
+/// relay.
 const MAX_SEED_WITNESSES: usize = 3;
-/// Members that send one dial-back.
+/// The number of members that send each dial-back.
 const MAX_NODE_WITNESSES: usize = 2;
-/// Members that are looked at to find these.
+/// The number of members that are examined to find those.
 const MAX_WITNESS_CANDIDATES: usize = 32;
 
 /// What can be concluded if a requested dial-back does not arrive.
@@ -81,7 +82,7 @@ impl Broker {
         }
     }
 
-    /// Whether the server that the member has reached has a second address of this family.
+    /// Returns whether the member's server has a second address in this family.
     fn has_alternate(&self, conn: ConnId, is_ipv4: bool) -> bool {
         let own = self.cluster_of(conn).map(|cluster| &cluster.config.stun);
         let servers = self.site(conn).map(|site| &site.stun).or(own);
@@ -89,12 +90,13 @@ impl Broker {
         servers.is_some_and(|servers| servers.iter().any(has_alternate))
     }
 
-    /// The messages to members, which the random nonce chooses.
+    /// Returns the requests to members, which are selected using the random nonce.
     fn by_members(&self, cluster: &Cluster, conn: ConnId, dial_back: DialBack) -> Vec<Output> {
         if cluster.access.rules.is_some() {
             // The node and its witness would learn each other's address.
             return Vec::new();
         }
+
         let DialBack { nonce, to, .. } = dial_back;
         let witnesses = &cluster.witnesses;
         let (Some(oldest), Some(newest)) = (witnesses.first(), witnesses.last()) else { return Vec::new() };
@@ -103,6 +105,7 @@ impl Broker {
             ConnId(oldest.0 + u64::from(u32::from_be_bytes([a, b, c, d])) % (newest.0 - oldest.0 + 1));
         let candidates =
             witnesses.range(first..).chain(witnesses.range(..first)).take(MAX_WITNESS_CANDIDATES);
+
         let fits = |witness: &&ConnId| {
             let observed =
                 self.presence(**witness).into_iter().flat_map(|presence| presence.addresses.observed());
@@ -113,7 +116,7 @@ impl Broker {
         candidates.filter(fits).take(MAX_NODE_WITNESSES).map(order).collect()
     }
 
-    /// Notes whether a member can be a witness, after its class was set.
+    /// Updates whether a member can be a witness, after its class has been assigned.
     pub(crate) fn review_witness(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
         let class = presence.classification.class();
@@ -122,6 +125,7 @@ impl Broker {
             is_reachable && !presence.liveness.is_dormant() && presence.supports(TAKES_WITNESSES);
         // If this member is proven, the others have had their dial-backs too.
         let is_needed = !presence.classification.is_proven() && !self.has_alternate(conn, true);
+
         let name = presence.cluster.clone();
         let Some(cluster) = self.clusters.get_mut(&name) else { return };
         if !is_witness {
@@ -132,7 +136,8 @@ impl Broker {
     }
 }
 
-/// The orders to this server and its seeds. `None` if they have only the address that observes the node.
+/// Returns the requests to this server and its seeds, or `None` if their only address is the one
+/// that observes the node.
 fn by_seeds(cluster: &Cluster, conn: ConnId, dial_back: DialBack) -> Option<Vec<Output>> {
     let DialBack { nonce, to, .. } = dial_back;
     let mut orders = Vec::new();
@@ -147,11 +152,12 @@ fn by_seeds(cluster: &Cluster, conn: ConnId, dial_back: DialBack) -> Option<Vec<
             orders.push(Output::DialBackBySeed { cluster, seed: seed.name.clone(), to, nonce });
         }
     }
+
     orders.truncate(MAX_SEED_WITNESSES);
     (orders.len() > 1 || has_alternate).then_some(orders)
 }
 
-/// Whether a datagram from this address reaches the target over the internet.
+/// Returns whether a datagram from `witness` reaches the target over the internet.
 fn is_elsewhere(witness: IpAddr, target: SocketAddr) -> bool {
     addr::is_public(witness) && witness.is_ipv4() == target.is_ipv4() && !same_site(witness, target.ip())
 }

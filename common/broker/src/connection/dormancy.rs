@@ -14,7 +14,7 @@ use crate::api::ConnId;
 use crate::classification::Trigger;
 
 impl Broker {
-    /// A member has become dormant, or is awake and has had its address observed again.
+    /// Handles a member that has become dormant, or that is awake and has been observed again.
     pub(crate) fn set_dormant(&mut self, now: Instant, conn: ConnId, is_dormant: bool) {
         let Some(presence) = self.presence_mut(conn) else { return };
         if !presence.liveness.set_dormant(is_dormant) {
@@ -22,7 +22,7 @@ impl Broker {
         }
 
         presence.access.listed.clear();
-        presence.access.told = None;
+        presence.access.sent_directory = None;
         let is_observed = presence.addresses.is_observed();
         let is_classified = presence.classification.is_complete();
 

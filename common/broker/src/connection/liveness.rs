@@ -16,17 +16,19 @@ use crate::keepalive::{KeepaliveAction, KeepaliveTiming};
 use crate::state::{PACE_SEQ, Presence, Timer};
 use crate::{Broker, Limits, millis};
 
-/// The time by which the ping of such a node may be late.
+/// How late a ping may be if the node sends pings itself.
 const PING_MARGIN: Duration = Duration::from_secs(5);
 /// A dormant node pings every 90 s.
 const DORMANT: KeepaliveTiming = KeepaliveTiming { ping_after_ms: 100_000, close_after_ms: 200_000 };
 
 impl Broker {
-    /// Applies the intervals for a member's present state. A member that wakes up has to be observed again.
+    /// Applies the intervals for a member's current state. A member that wakes up has to be
+    /// observed again.
     pub(crate) fn keepalive_changed(&mut self, now: Instant, conn: ConnId) {
         self.unmute(conn);
         let limits = self.limits;
         let Some(presence) = self.presence_mut(conn) else { return };
+
         let timing = timing_of(&limits, presence);
         presence.liveness.restart(now, timing);
 
@@ -37,7 +39,7 @@ impl Broker {
         self.timers.set(Timer::Keepalive(conn), due);
     }
 
-    /// Notes a member's message. Guests of a peer introducer have no timing, and are not pinged.
+    /// Records that a member has sent a message.
     pub(crate) fn heard(&mut self, now: Instant, conn: ConnId) {
         self.catch_up(conn, None);
         if let Some(presence) = self.presence_mut(conn)
@@ -47,7 +49,8 @@ impl Broker {
         }
     }
 
-    /// When a member was last known to be there. A holding server vouches for it until it reports silence.
+    /// Returns when a member was last known to be alive. If another server holds its connection, it
+    /// counts as alive until that server reports otherwise.
     pub(crate) fn last_heard(&self, presence: &Presence) -> Instant {
         self.wall
             .filter(|_| presence.liveness.is_delegated())
@@ -59,6 +62,7 @@ impl Broker {
         let action = presence.liveness.poll(now);
         let due = presence.liveness.due_at();
         self.timers.set(Timer::Keepalive(conn), Some(due));
+
         match action {
             Some(KeepaliveAction::Ping(seq)) => self.send(conn, ServerMessage::Ping { seq }),
             Some(KeepaliveAction::Close) => self.close(now, conn, Refusal::new(Code::TooSlow)),
@@ -66,8 +70,9 @@ impl Broker {
         }
     }
 
-    /// Pings a member now. A holding server passes the answer on.
-    pub(crate) fn ask(&mut self, now: Instant, conn: ConnId) {
+    /// Pings a member immediately. If another server holds its connection, that server forwards the
+    /// pong.
+    pub(crate) fn send_ping(&mut self, now: Instant, conn: ConnId) {
         if let Some(seq) = self.presence_mut(conn).map(|presence| presence.liveness.ping(now)) {
             self.send(conn, ServerMessage::Ping { seq });
         }
@@ -83,6 +88,7 @@ impl Broker {
         if !presence.liveness.pong(now, seq) {
             return;
         }
+
         if takes_orders && presence.liveness.delegate() {
             self.keepalive_changed(now, conn);
         }
@@ -103,7 +109,8 @@ impl Broker {
         }
     }
 
-    /// Has the holding server drop further observations of this address, because the last one has changed nothing.
+    /// Instructs the server that holds the connection to drop further observations of this address,
+    /// because the last one changed nothing.
     pub(crate) fn mute(&mut self, conn: ConnId, source: SocketAddr) {
         if let Some(presence) = self.presence_mut(conn)
             && presence.liveness.mute()
@@ -113,7 +120,7 @@ impl Broker {
         }
     }
 
-    /// Has to follow each change after which a repeated observation may have another effect.
+    /// Must be called after each change that may give a repeated observation a different effect.
     pub(crate) fn unmute(&mut self, conn: ConnId) {
         if self.presence_mut(conn).is_some_and(|presence| presence.liveness.unmute()) {
             self.outputs.push_back(Output::Holder { conn, order: HolderOrder::Unmute });
@@ -125,6 +132,7 @@ fn timing_of(limits: &Limits, presence: &Presence) -> KeepaliveTiming {
     if presence.liveness.is_dormant() {
         return DORMANT;
     }
+
     let margin = if presence.supports(SENDS_PINGS) { PING_MARGIN } else { Duration::ZERO };
     let ms = |duration| u32::try_from(millis(duration)).unwrap_or(u32::MAX);
     KeepaliveTiming {

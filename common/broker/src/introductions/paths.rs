@@ -29,14 +29,14 @@ impl Broker {
             return;
         };
         let report = PathReport { at: now, ticket, outcome, rtt };
-        let mut is_news = false;
+        let mut has_changed = false;
         for (conn, peer) in both.into_iter().zip([b, a]) {
             self.make_room_for_reports(now, conn, &peer);
             let Some(presence) = self.presence_mut(conn) else { return };
-            is_news |= presence.paths.note(peer, report);
+            has_changed |= presence.paths.note(peer, report);
         }
         let Some(cluster) = self.presence(both[0]).map(|presence| presence.cluster.clone()) else { return };
-        if is_news {
+        if has_changed {
             let event = Event::Path { cluster, path: report.view(now, a, b) };
             self.outputs.push_back(Output::Event(event));
         }
@@ -62,7 +62,8 @@ impl Broker {
     /// A member has given up its path to a peer.
     pub(crate) fn path_ended(&mut self, conn: ConnId, peer: NodeId) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        let (cluster, node) = (presence.cluster.clone(), presence.node);
+        let cluster = presence.cluster.clone();
+        let node = presence.node;
         if !presence.paths.end(&peer) {
             return;
         }
@@ -74,8 +75,8 @@ impl Broker {
         self.outputs.push_back(Output::Event(Event::PathEnded { cluster, nodes }));
     }
 
-    /// How the present members of a cluster are connected, in the order of both ids, the lower one first: at most `limit`
-    /// pairs after the pair `after`.
+    /// How the present members of a cluster are connected, in the order of both ids, the lower one
+    /// first: at most `limit` pairs after the pair `after`.
     #[must_use]
     pub fn paths(
         &self,

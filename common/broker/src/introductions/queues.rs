@@ -2,8 +2,8 @@
 //!
 //! A ticket is *starting* until it succeeds or [`START_TIME`] has elapsed. A node with too many
 //! starting tickets is *busy*, and connect requests from or to it wait in its queue. How many are
-//! too many depends on the node's measured pace. The queue needs no timeout: it also advances if all
-//! attempts fail or are relayed, and a node that stops responding is disconnected.
+//! too many depends on the node's measured pace. The queue needs no timeout: it also advances if
+//! all attempts fail or are relayed, and a node that stops responding is disconnected.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -183,7 +183,7 @@ impl Broker {
             target.liveness.note_wanted(now);
         }
         self.send(target_conn, ServerMessage::Wanted);
-        self.ask(now, target_conn);
+        self.send_ping(now, target_conn);
     }
 
     /// Queries the registry for a node with this name or ID. The request is parked in the meantime,

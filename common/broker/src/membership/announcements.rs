@@ -24,12 +24,13 @@ use crate::state::{AnnouncedPresence, Claims, LatestAnnouncement, Timer};
 
 /// How long an announcement counts. A node that repeats it every half minute may lose two.
 pub const ANNOUNCED_FOR: Duration = Duration::from_secs(90);
-/// How long the time stamps of a silent node's messages are remembered. Until then an earlier message, which somebody may have
-/// recorded, could still pass for a new one.
+/// How long the time stamps of a silent node's messages are remembered. Until then an earlier
+/// message, which somebody may have recorded, could still pass for a new one.
 const STAMP_RETENTION: Duration = Duration::from_millis(2 * MAX_SKEW_MS);
 
 impl Broker {
-    /// Whether a node may announce itself, with a message that it has signed. No `stamp`: somebody else speaks for it.
+    /// Whether a node may announce itself, with a message that it has signed. No `stamp`: somebody
+    /// else speaks for it.
     ///
     /// # Errors
     /// [`NotAnnounced`]. [`Input::Announced`](crate::Input::Announced) has no effect then.
@@ -41,7 +42,8 @@ impl Broker {
         stamp: Option<Stamp>,
     ) -> Result<(), NotAnnounced> {
         let known = self.clusters.get(cluster).ok_or(NotAnnounced::Refused(Code::UnknownCluster))?;
-        let (config, announcements) = (&known.config, &known.announcements);
+        let config = &known.config;
+        let announcements = &known.announcements;
         match announcements.get(node) {
             Some(last) if stamp.is_some_and(|stamp| last.is_stale(stamp)) => return Err(NotAnnounced::Stale),
             None if announcements.len() >= self.limits.announcements => return Err(NotAnnounced::Full),
@@ -61,8 +63,8 @@ impl Broker {
         }
     }
 
-    pub(crate) fn announced(&mut self, now: Instant, told: AnnouncedNode) {
-        let AnnouncedNode { cluster: of, node, name, presence, source, stamp, said } = told;
+    pub(crate) fn announced(&mut self, now: Instant, announcement: AnnouncedNode) {
+        let AnnouncedNode { cluster: of, node, name, presence, source, stamp, said } = announcement;
         if self.check_announcement(&of, &node, source, stamp).is_err() {
             return;
         }
@@ -80,7 +82,8 @@ impl Broker {
         let stay = is_alone.then(|| known.unwrap_or(AnnouncedPresence { id: presence, since: now, source }));
         if is_alone && known.is_none() {
             self.sources.enter(source);
-            let (cluster, name) = (of.clone(), name.clone());
+            let cluster = of.clone();
+            let name = name.clone();
             self.outputs.push_back(Output::Event(Event::Joined { presence, cluster, node, name }));
         }
         let current = LatestAnnouncement { name, source, heard: now, reported: Arc::new(said), stay };
@@ -145,7 +148,8 @@ impl Broker {
         let current = known.announcements.get(node).and_then(|last| last.current.as_ref());
         let said = current.map(|current| Arc::clone(&current.reported));
         if let Some(conn) = known.members.get(node) {
-            let (presence, conn) = (self.presence(*conn)?, self.conns.get(conn)?);
+            let presence = self.presence(*conn)?;
+            let conn = self.conns.get(conn)?;
             return Some(PeerView {
                 node: *node,
                 name: presence.name.clone(),

@@ -20,8 +20,8 @@ use crate::Broker;
 use crate::api::{ConnId, Output};
 use crate::state::{Phase, Presence};
 
-/// Peers in one page of the directory, about 1.5 KiB. A connection's buffers grow to its largest message and do not shrink,
-/// and there may be ten thousand connections.
+/// Peers in one page of the directory, about 1.5 KiB. A connection's buffers grow to its largest
+/// message and do not shrink, and there may be ten thousand connections.
 const PEERS_PER_PAGE: usize = 10;
 const _: () = assert!(PEERS_PER_PAGE <= PEERS_PER_MESSAGE, "a page must fit in one message");
 
@@ -35,7 +35,7 @@ impl Broker {
         let known = self.clusters.get(&name).and_then(|cluster| cluster.directory.clone());
         let frames = known.unwrap_or_else(|| self.write_directory(&name));
         self.outputs.extend(frames.into_iter().map(|frame| Output::SendFrame { conn, frame }));
-        self.note_told(conn);
+        self.note_directory_sent(conn);
     }
 
     fn write_directory(&mut self, name: &ClusterName) -> Vec<Arc<str>> {

@@ -31,17 +31,17 @@ const STEP_INTERVAL: Duration = Duration::from_millis(10);
 impl Cluster {
     /// The members whose listings may have this one.
     pub(crate) fn viewers(&self, peer: &Presence) -> Vec<ConnId> {
-        let standing = &peer.access.standing;
+        let authorization = &peer.access.authorization;
         // While listings still follow earlier rules, any tag may be the reason for an entry.
         let tags: Vec<&String> = if self.access.outdated.is_empty() {
-            standing.shareable_tags().collect()
+            authorization.shareable_tags().collect()
         } else {
-            standing.subject.attributes().tags.iter().collect()
+            authorization.subject.attributes().tags.iter().collect()
         };
 
         // Only the oldest nodes of a large group have joined while its nodes were listed.
         let groups = tags.into_iter().map(|tag| self.access.tags.members(tag));
-        let groups = groups.chain([self.access.owned_by(standing.owner())]);
+        let groups = groups.chain([self.access.owned_by(authorization.owner())]);
         let mut viewers: Vec<ConnId> =
             groups.flat_map(|group| group.iter().take(MAX_VIEWERS_OF_GROUP)).copied().collect();
         if peer.announced {
@@ -55,15 +55,15 @@ impl Cluster {
 
     /// The nodes in those of a member's groups that are small enough to be listed.
     pub(crate) fn siblings(&self, member: &Presence) -> BTreeSet<ConnId> {
-        let standing = &member.access.standing;
-        let groups = standing.shareable_tags().map(|tag| self.access.tags.members(tag));
-        let groups = groups.chain([self.access.owned_by(standing.owner())]);
+        let authorization = &member.access.authorization;
+        let groups = authorization.shareable_tags().map(|tag| self.access.tags.members(tag));
+        let groups = groups.chain([self.access.owned_by(authorization.owner())]);
         groups.filter(|group| group.len() <= MAX_LISTED_OF_GROUP).flatten().copied().collect()
     }
 
     fn lists(&self, viewer: &Presence, peer: &Presence) -> bool {
-        let from = &viewer.access.standing;
-        let to = &peer.access.standing;
+        let from = &viewer.access.authorization;
+        let to = &peer.access.authorization;
         let is_candidate = peer.announced
             || (from.owner().is_some() && from.owner() == to.owner())
             || from.shareable_tags().any(|tag| to.subject.attributes().tags.contains(tag));
@@ -79,8 +79,8 @@ impl Broker {
     pub(crate) fn switch_directory(&mut self, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
         if cluster.access.rules.is_some() {
-            presence.access.listed = match &presence.access.told {
-                Some(told) => told.keys().copied().collect(),
+            presence.access.listed = match &presence.access.sent_directory {
+                Some(sent) => sent.keys().copied().collect(),
                 None => cluster.announced.clone(),
             };
             presence.access.listed.remove(&conn);
@@ -111,9 +111,9 @@ impl Broker {
         let candidates = cluster.announced.union(&siblings);
         let is_listed = |peer: &ConnId| self.presence(*peer).is_some_and(|peer| cluster.lists(viewer, peer));
         let listed: BTreeSet<ConnId> = candidates.copied().filter(is_listed).collect();
-        let is_news =
-            |peer: &&ConnId| !viewer.access.listed.contains(*peer) || cluster.is_news(viewer, **peer);
-        let added = listed.iter().filter(is_news).filter_map(|peer| self.presence(*peer));
+        let is_missing_or_stale =
+            |peer: &&ConnId| !viewer.access.listed.contains(*peer) || cluster.is_changed_for(viewer, **peer);
+        let added = listed.iter().filter(is_missing_or_stale).filter_map(|peer| self.presence(*peer));
         let added: Vec<PeerInfo> = added.map(Presence::peer_info).collect();
         for peer in &viewer.access.listed - &listed {
             self.hide(conn, peer);
@@ -122,7 +122,7 @@ impl Broker {
         if let Some(viewer) = self.presence_mut(conn) {
             viewer.access.listed = listed;
         }
-        self.note_told(conn);
+        self.note_directory_sent(conn);
     }
 
     /// Updates one member in the listings of these others.
@@ -152,18 +152,19 @@ impl Broker {
         message: &ServerMessage,
     ) {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
-        let mut told = involved;
-        for conn in cluster.viewers(presence).into_iter().chain(told.clone()) {
+        let mut recipients = involved;
+        for conn in cluster.viewers(presence).into_iter().chain(recipients.clone()) {
             if self.presence_mut(conn).is_some_and(|viewer| viewer.access.listed.remove(&peer)) {
-                told.insert(conn);
+                recipients.insert(conn);
             }
         }
-        self.outputs.extend(told.into_iter().map(|conn| Output::Send { conn, message: message.clone() }));
+        self.outputs
+            .extend(recipients.into_iter().map(|conn| Output::Send { conn, message: message.clone() }));
     }
 
     /// The departure is a silent one, because only a permit decides about open connections.
     fn hide(&mut self, conn: ConnId, peer: ConnId) {
-        let departed = || Some(self.presence(conn)?.access.told.as_ref()?.get(&peer)?.node);
+        let departed = || Some(self.presence(conn)?.access.sent_directory.as_ref()?.get(&peer)?.node);
         if let Some(id) = self.presence(peer).map(|peer| peer.node).or_else(departed) {
             self.send(conn, ServerMessage::PeerLeft { id, silent: true });
         }

@@ -18,12 +18,14 @@ use meetpoint_proto::wire::Refusal;
 use crate::api::{ConnId, Event, Output};
 use crate::{Broker, millis};
 
-/// The clock was set if it differs by this much from the last known time, advanced by the monotonic clock. NTP corrects less than a
-/// second by slewing, which changes both clocks. The value is far less than [`meetpoint_proto::certificate::MAX_SKEW_S`].
+/// The clock was set if it differs by this much from the last known time, advanced by the monotonic
+/// clock. NTP corrects less than a second by slewing, which changes both clocks. The value is far
+/// less than [`meetpoint_proto::certificate::MAX_SKEW_S`].
 const MIN_CLOCK_STEP_MS: u64 = 10_000;
 
 impl Broker {
-    /// Takes the wall time. Small steps add up, since the reference changes only when the members renew.
+    /// Updates the wall time. Small steps add up, because the reference only changes when the
+    /// members renew.
     pub(crate) fn wall(&mut self, now: Instant, unix_ms: u64) {
         self.wall = Some((now, unix_ms));
         let (at, from_ms) = *self.renewed_at.get_or_insert((now, unix_ms));
@@ -31,6 +33,7 @@ impl Broker {
         if expected_ms.abs_diff(unix_ms) < MIN_CLOCK_STEP_MS {
             return;
         }
+
         self.renewed_at = Some((now, unix_ms));
         let members: Vec<ConnId> = self.presences.values().copied().collect();
         self.outputs.push_back(Output::Event(Event::ClockSet { from_ms: expected_ms, to_ms: unix_ms }));
@@ -43,19 +46,21 @@ impl Broker {
         if let Some(presence) = self.presence_mut(conn) {
             presence.certificate.note_clock_jump();
         }
+
         self.renew(conn);
         if self.presence(conn).is_some_and(|presence| !presence.certificate.is_renewing()) {
             self.rejoin(now, conn);
         }
     }
 
-    /// Ends the connection of a member whose clock is wrong. It joins anew within a second, and gets the time by its welcome.
+    /// Closes the connection of a member whose clock is wrong. It rejoins within a second, and
+    /// receives the time in `welcome`.
     pub(crate) fn rejoin(&mut self, now: Instant, conn: ConnId) {
-        self.have_join_anew(now, conn, "the server's clock changed, so the node must rejoin");
+        self.force_rejoin(now, conn, "the server's clock changed, so the node must rejoin");
     }
 
-    /// Ends the connection of a member, which joins anew within a second.
-    pub(crate) fn have_join_anew(&mut self, now: Instant, conn: ConnId, why: &str) {
+    /// Closes the connection of a member so that it rejoins within a second.
+    pub(crate) fn force_rejoin(&mut self, now: Instant, conn: ConnId, why: &str) {
         let refusal = Refusal::new(Code::CertificateExpired).detail(why);
         self.close(now, conn, refusal);
     }

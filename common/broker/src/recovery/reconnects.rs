@@ -29,12 +29,14 @@ use crate::state::{Presence, Timer};
 pub const CUT_OFF_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time for returns lasts at least this long after each resumption within it.
 const AFTER_RESUMPTION: Duration = Duration::from_secs(5);
-/// The joins that are never deferred. Nodes that want to connect come first, because they skip their backoff.
+/// The joins that are never deferred. Nodes that want to connect come first, because they skip
+/// their backoff.
 const JOIN_BURST: u32 = 256;
 /// The time between two further such joins, and between two releases of deferred challenges.
 const JOIN_INTERVAL: Duration = Duration::from_millis(20);
 const JOINS_PER_RELEASE: usize = 32;
-/// How long deferred challenges stay back after an awaited node has come. The remaining ones may be offline.
+/// How long deferred challenges stay back after an awaited node has come. The remaining ones may be
+/// offline.
 const AWAITED_TIMEOUT: Duration = Duration::from_millis(400);
 /// The longest deferral, well within the timeout of a handshake.
 const MAX_DEFERRAL: Duration = Duration::from_secs(4);
@@ -89,8 +91,8 @@ impl Broker {
         self.timers.get(&Timer::Return(Box::new((cluster, peer?))))
     }
 
-    /// Lets a request wait for a node, whose key may be unknown. Returns `false` if that node is not
-    /// expected to reconnect.
+    /// Lets a request wait for a node, whose key may be unknown. Returns `false` if that node is
+    /// not expected to reconnect.
     pub(crate) fn await_return(
         &mut self,
         now: Instant,
@@ -116,8 +118,8 @@ impl Broker {
         true
     }
 
-    /// The cluster in which the shell should look up a request's peer, for [`Self::prefer_return`]. This concerns the requests that
-    /// cause no [`Output::Search`].
+    /// The cluster in which the I/O layer should look up a request's peer, for
+    /// [`Self::prefer_return`]. This concerns the requests that cause no [`Output::Search`].
     #[must_use]
     pub fn unreturned(&self, now: Instant, conn: ConnId, peer: &str, wait: bool) -> Option<&ClusterName> {
         self.returns.as_ref().filter(|returns| returns.is_failover && now < returns.until)?;
@@ -168,7 +170,8 @@ impl Broker {
         self.running_returns(now).is_some_and(|returns| returns.is_failover)
     }
 
-    /// Sends a challenge, or defers it. The node has not proven its key yet, but a false one gains only an earlier refusal.
+    /// Sends a challenge, or defers it. The node has not proven its key yet, but a false one gains
+    /// only an earlier refusal.
     pub(crate) fn send_challenge(&mut self, now: Instant, conn: ConnId, node: NodeId, challenge: Challenge) {
         if let Some(returns) = self.running_returns(now)
             && returns.is_failover

@@ -91,7 +91,8 @@ impl Broker {
         let who = (certificate.cluster.parse().ok()?, certificate.node_id, certificate.name.parse().ok()?);
         let home = self.clusters.get(&who.0)?.config.home;
         if let Some(home) = &home {
-            // The registry does not know visitors, and this server may have another key for their cluster.
+            // The registry does not know visitors, and this server may have another key for their
+            // cluster.
             Certificate::verify(&certificate, home, self.unix_ms(now) / 1000).ok()?;
         }
         let capabilities =

@@ -27,7 +27,7 @@ impl Broker {
     #[must_use]
     pub fn session_owner(&self, cluster: &ClusterName, node: &NodeId) -> Option<(PresenceId, Option<&str>)> {
         let presence = self.presence(*self.clusters.get(cluster)?.members.get(node)?)?;
-        Some((presence.id, presence.access.standing.owner()))
+        Some((presence.id, presence.access.authorization.owner()))
     }
 
     /// Notifies a member about its owner's daily quota. The relays enforce the quota.

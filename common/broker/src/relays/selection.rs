@@ -86,17 +86,17 @@ impl Broker {
         let Some(&other) = cluster.members.get(&peer) else { return };
         let sides = [(conn, peer), (other, presence.node)];
         let Some(relays) = self.best_relays(sides) else { return };
-        let mut is_news = false;
+        let mut has_changed = false;
         for (conn, peer) in sides {
             if !self.presence_mut(conn).is_some_and(|presence| presence.relays.select(peer, &relays)) {
                 continue;
             }
 
-            is_news = true;
+            has_changed = true;
             self.send_relay_list(conn);
             self.send(conn, ServerMessage::RelayChoice { peer, relays: relays.clone() });
         }
-        if is_news {
+        if has_changed {
             self.show_chosen(now, conn, other);
             self.show_chosen(now, other, conn);
         }
@@ -126,7 +126,8 @@ impl Broker {
             if both.iter().all(|(_, pair)| !pair.failed.contains(&relay)) {
                 return Some(Rated { relay, state, rtt_us });
             }
-            // A failed relay may only be slow, so the pair keeps it while no other can take its place.
+            // A failed relay may only be slow, so the pair keeps it while no other can take its
+            // place.
             (state == RelayState::Open).then_some(Rated { relay, state: RelayState::Full, rtt_us: u64::MAX })
         });
         // A report may have crossed a newer choice.

@@ -12,7 +12,7 @@ use meetpoint_proto::{ClusterName, Code, NodeId};
 use super::frame;
 use crate::Broker;
 use crate::api::{BanTarget, Departure, RemovalPreview, RoomBan, RoomBanKey};
-use crate::state::{ClusterAccess, GRACE, Standing};
+use crate::state::{Authorization, ClusterAccess, GRACE};
 
 /// The retry delay after which a new pass has a later `iat`, which is counted in whole seconds.
 const NEXT_SECOND_MS: u64 = 1_000;
@@ -23,13 +23,16 @@ impl Broker {
     pub fn preview_removal(&self, name: &ClusterName, room: &str, node: Option<NodeId>) -> RemovalPreview {
         let Some(cluster) = self.clusters.get(name) else { return RemovalPreview::default() };
         let nodes = node.map_or_else(|| self.occupants(name, room), |node| vec![node]);
-        let standings = nodes.iter().filter_map(|node| self.standing(cluster, node));
+        let authorizations = nodes.iter().filter_map(|node| self.authorization(cluster, node));
 
         RemovalPreview {
-            member_count: standings.clone().filter(|standing| standing.rooms.contains(room)).count(),
-            owner: node.and_then(|node| self.standing(cluster, &node)?.owner()).map(str::to_owned),
-            pass_times: standings
-                .filter_map(|standing| standing.pass.as_ref())
+            member_count: authorizations
+                .clone()
+                .filter(|authorization| authorization.rooms.contains(room))
+                .count(),
+            owner: node.and_then(|node| self.authorization(cluster, &node)?.owner()).map(str::to_owned),
+            pass_times: authorizations
+                .filter_map(|authorization| authorization.pass.as_ref())
                 .map(|pass| (pass.issued_unix_s, pass.until_unix_s))
                 .collect(),
             ban_count: cluster.access.room_bans.len(),
@@ -86,14 +89,14 @@ impl Broker {
             if let Some(&conn) = cluster.members.get(&node) {
                 if self.end_room_membership(now, conn, &room, departure) {
                     let pass =
-                        self.presence(conn).and_then(|presence| presence.access.standing.pass.as_ref());
+                        self.presence(conn).and_then(|presence| presence.access.authorization.pass.as_ref());
                     let update = RoomUpdate::Refused(ban.refusal(self.unix_ms(now) / 1000, code, pass));
                     self.send_update(now, conn, frame(&room, update));
                 }
             } else if let Some(absent) = cluster.access.absent.get_mut(&node)
-                && let Some(standing) = &mut absent.standing
+                && let Some(authorization) = &mut absent.authorization
             {
-                standing.former_rooms.remove(&room);
+                authorization.former_rooms.remove(&room);
             }
         }
 
@@ -121,7 +124,8 @@ impl Broker {
     fn occupants(&self, name: &ClusterName, room: &str) -> Vec<NodeId> {
         let Some(cluster) = self.clusters.get(name) else { return Vec::new() };
         let returning = cluster.access.rejoined.iter().copied().filter(|node| {
-            self.standing(cluster, node).is_some_and(|standing| standing.former_rooms.contains(room))
+            self.authorization(cluster, node)
+                .is_some_and(|authorization| authorization.former_rooms.contains(room))
         });
 
         self.room_members(name, room).map(|member| member.id).chain(returning).collect()
@@ -135,15 +139,15 @@ impl ClusterAccess {
         now_unix_s: u64,
         room: &str,
         node: NodeId,
-        standing: &Standing,
+        authorization: &Authorization,
     ) -> Result<(), Refusal> {
-        if standing.rooms.contains(room) || standing.former_rooms.contains(room) {
+        if authorization.rooms.contains(room) || authorization.former_rooms.contains(room) {
             return Ok(());
         }
 
-        let pass = standing.pass.as_ref();
+        let pass = authorization.pass.as_ref();
         let found = self.removal(now_unix_s, room, node, pass).or_else(|| {
-            let ban = self.ban(room, BanTarget::Owner(standing.owner()?.to_owned()))?;
+            let ban = self.ban(room, BanTarget::Owner(authorization.owner()?.to_owned()))?;
             // With this code, the SDK fetches a new pass even when it re-enters automatically.
             (pass.is_some() && ban.rejects(now_unix_s, pass)).then_some((Code::AccessDenied, ban))
         });

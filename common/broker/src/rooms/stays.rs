@@ -81,7 +81,7 @@ impl Broker {
         own: &Presence,
         peer: NodeId,
     ) -> bool {
-        let rooms = &own.access.standing.rooms;
+        let rooms = &own.access.authorization.rooms;
         let started_ms = self.unix_ms(now).saturating_sub(millis(cluster.access.room_returns.uptime(now)));
         let mut bans = rooms.iter().filter_map(|room| cluster.access.ban(room, BanTarget::Node(peer)));
 
@@ -107,12 +107,12 @@ impl Cluster {
 
         // A former member receives the reason even if its new pass lacks the room. Comparing
         // hashes keeps the timing from revealing the proof.
-        let standing = &presence.access.standing;
+        let authorization = &presence.access.authorization;
         let was_member = Sha256::digest(stay.proof) == Sha256::digest(self.stay_proof(room, presence.node));
-        if !was_member && !standing.may_enter(self.access.rules.as_deref(), room) {
+        if !was_member && !authorization.may_enter(self.access.rules.as_deref(), room) {
             return Err(super::forbidden(room));
         }
-        Err(ban.refusal(now_unix_s, code, standing.pass.as_ref()))
+        Err(ban.refusal(now_unix_s, code, authorization.pass.as_ref()))
     }
 
     fn stay_proof(&self, room: &str, node: NodeId) -> [u8; 16] {

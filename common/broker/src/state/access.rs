@@ -26,9 +26,9 @@ const PASSES_PER_WINDOW: u32 = 10;
 /// Each entry costs a message to all members of the room.
 const ENTRIES_PER_WINDOW: u32 = 128;
 
-/// The facts on which a node's rights depend.
+/// The facts on which a node's permissions depend.
 #[derive(Debug, Default)]
-pub(crate) struct Standing {
+pub(crate) struct Authorization {
     pub(crate) subject: Subject,
     pub(crate) pass: Option<PassTerms>,
     matches: Matches,
@@ -37,7 +37,7 @@ pub(crate) struct Standing {
     pub(crate) former_rooms: BTreeSet<String>,
 }
 
-impl Standing {
+impl Authorization {
     pub(crate) fn owner(&self) -> Option<&str> {
         self.subject.attributes().owner.as_deref()
     }
@@ -102,12 +102,12 @@ pub(crate) enum PeerExpiry {
 /// The access state of a member.
 #[derive(Debug)]
 pub(crate) struct MemberAccess {
-    pub(crate) standing: Standing,
+    pub(crate) authorization: Authorization,
     pub(crate) watched: BTreeMap<NodeId, Watch>,
     /// The member's directory under rules.
     pub(crate) listed: BTreeSet<ConnId>,
     /// The version of the directory that the member has, unless it is a subscriber.
-    pub(crate) told: Option<DirectoryVersion>,
+    pub(crate) sent_directory: Option<DirectoryVersion>,
     /// The node was resumed, or has paths from an earlier presence.
     pub(crate) is_returning: bool,
     /// The node could not re-enter a room because a moderator had ended its stay.
@@ -120,10 +120,10 @@ pub(crate) struct MemberAccess {
 impl Default for MemberAccess {
     fn default() -> Self {
         Self {
-            standing: Standing::default(),
+            authorization: Authorization::default(),
             watched: BTreeMap::new(),
             listed: BTreeSet::new(),
-            told: None,
+            sent_directory: None,
             is_returning: false,
             has_lost_stay: false,
             is_over_relay_quota: false,
@@ -137,7 +137,7 @@ impl Default for MemberAccess {
 #[derive(Debug, Default)]
 pub(crate) struct AbsentNode {
     /// `None`: the node has lost all permits.
-    pub(crate) standing: Option<Box<Standing>>,
+    pub(crate) authorization: Option<Box<Authorization>>,
     /// The last presence, whose allocations may still exist.
     pub(crate) presence: Option<PresenceId>,
     pub(crate) instance: Option<InstanceId>,
@@ -188,23 +188,23 @@ impl ClusterAccess {
     }
 
     /// Whether the peers of this node need a permit for it.
-    pub(crate) fn needs_permit(&self, node: &Standing) -> bool {
+    pub(crate) fn needs_permit(&self, node: &Authorization) -> bool {
         self.rules.is_some() || node.pass.is_some() || !node.subject.attributes().is_empty()
     }
 
     /// Whether one node may do anything at another.
-    pub(crate) fn reaches(&self, from: &Standing, to: &Standing, share_room: bool) -> bool {
+    pub(crate) fn reaches(&self, from: &Authorization, to: &Authorization, share_room: bool) -> bool {
         let rules = self.rules.as_ref();
         rules.is_none_or(|rules| rules.matching(&from.matches, &to.matches, share_room).next().is_some())
     }
 
-    pub(crate) fn allowed(&self, from: &Standing, to: &Standing, share_room: bool) -> Allowed {
+    pub(crate) fn allowed(&self, from: &Authorization, to: &Authorization, share_room: bool) -> Allowed {
         let Some(rules) = &self.rules else { return Allowed::all() };
         rules.allowed_by(rules.matching(&from.matches, &to.matches, share_room))
     }
 
     /// A node's permit for a peer. A denial tells nothing about the peer.
-    pub(crate) fn permit(&self, own: &Standing, peer: &Standing, share_room: bool) -> Permit {
+    pub(crate) fn permit(&self, own: &Authorization, peer: &Authorization, share_room: bool) -> Permit {
         let inbound = self.allowed(peer, own, share_room);
         let outbound = self.allowed(own, peer, share_room);
         let mut permit = Permit { peer: Attributes::default(), inbound, outbound, pass: None };
@@ -226,13 +226,13 @@ impl ClusterAccess {
     }
 
     /// Adds a member to the groups of its owner and its tags.
-    pub(crate) fn add_to_groups(&mut self, node: &Standing, conn: ConnId) {
+    pub(crate) fn add_to_groups(&mut self, node: &Authorization, conn: ConnId) {
         let Attributes { owner, tags } = node.subject.attributes();
         self.owners.add(owner.as_slice(), conn);
         self.tags.add(tags, conn);
     }
 
-    pub(crate) fn remove_from_groups(&mut self, node: &Standing, conn: ConnId) {
+    pub(crate) fn remove_from_groups(&mut self, node: &Authorization, conn: ConnId) {
         let Attributes { owner, tags } = node.subject.attributes();
         self.owners.remove(owner.as_slice(), conn);
         self.tags.remove(tags, conn);

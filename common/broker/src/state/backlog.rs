@@ -7,7 +7,7 @@ use std::time::Duration;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::rate::FixedWindow;
 
-/// A quarter of the shell's queue for a connection.
+/// A quarter of the I/O layer's queue for a connection.
 const FRAMES_PER_WINDOW: u32 = 128;
 const WINDOW: Duration = Duration::from_millis(40);
 

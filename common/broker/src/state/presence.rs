@@ -134,7 +134,7 @@ impl Presence {
             class: self.classification.class(),
             relayed: self.classification.is_relayed(),
             process: self.identity.process_number(),
-            pass: self.access.standing.pass_for_peers(),
+            pass: self.access.authorization.pass_for_peers(),
         }
     }
 

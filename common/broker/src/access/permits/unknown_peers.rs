@@ -37,7 +37,7 @@ impl Broker {
         let mut expired = Vec::new();
         let mut deadlines = Vec::new();
         for (peer, watch) in &presence.access.watched {
-            if self.standing(cluster, peer).is_some() {
+            if self.authorization(cluster, peer).is_some() {
                 continue;
             }
             match watch.expiry {

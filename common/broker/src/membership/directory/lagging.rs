@@ -25,14 +25,14 @@ const STEP_INTERVAL: Duration = Duration::from_millis(10);
 impl Cluster {
     /// The version of an awake member, unless it is the current one.
     fn stale_version<'a>(&self, member: &'a Presence) -> Option<&'a DirectoryVersion> {
-        let told = member.access.told.as_ref()?;
-        (!member.liveness.is_dormant() && !Arc::ptr_eq(told, &self.versions.current)).then_some(told)
+        let sent = member.access.sent_directory.as_ref()?;
+        (!member.liveness.is_dormant() && !Arc::ptr_eq(sent, &self.versions.current)).then_some(sent)
     }
 
     /// Whether a peer's entry has changed since the member's version.
-    pub(crate) fn is_news(&self, member: &Presence, peer: ConnId) -> bool {
+    pub(crate) fn is_changed_for(&self, member: &Presence, peer: ConnId) -> bool {
         let entry = |version: &DirectoryVersion| version.get(&peer).map(Arc::as_ptr);
-        self.stale_version(member).is_some_and(|told| entry(told) != entry(&self.versions.current))
+        self.stale_version(member).is_some_and(|sent| entry(sent) != entry(&self.versions.current))
     }
 }
 
@@ -52,30 +52,31 @@ impl Broker {
     }
 
     /// Notes that a member has the current version.
-    pub(crate) fn note_told(&mut self, conn: ConnId) {
+    pub(crate) fn note_directory_sent(&mut self, conn: ConnId) {
         if let Some((presence, cluster)) = self.with_cluster_mut(conn)
             && !cluster.subscribers.contains(&conn)
         {
-            presence.access.told = Some(Arc::clone(&cluster.versions.current));
+            presence.access.sent_directory = Some(Arc::clone(&cluster.versions.current));
         }
     }
 
-    /// Sends a member the changes since its version. The caller tells it of the departure of `except`.
+    /// Sends a member the changes since its version. The caller reports the departure of `except`.
     pub(crate) fn catch_up(&mut self, conn: ConnId, except: Option<NodeId>) {
         let Some((member, cluster)) = self.with_cluster(conn) else { return };
-        let Some(told) = cluster.stale_version(member) else { return };
+        let Some(sent) = cluster.stale_version(member) else { return };
         if cluster.access.rules.is_some() {
             return self.update_listing(conn);
         }
         let current = &cluster.versions.current;
         let gone =
-            told.iter().filter(|(peer, entry)| !current.contains_key(*peer) && Some(entry.node) != except);
-        let news = current.iter().filter(|(peer, _)| **peer != conn && cluster.is_news(member, **peer));
-        let frames = gone.map(|(_, entry)| &entry.removed).chain(news.map(|(_, entry)| &entry.added));
+            sent.iter().filter(|(peer, entry)| !current.contains_key(*peer) && Some(entry.node) != except);
+        let changed =
+            current.iter().filter(|(peer, _)| **peer != conn && cluster.is_changed_for(member, **peer));
+        let frames = gone.map(|(_, entry)| &entry.removed).chain(changed.map(|(_, entry)| &entry.added));
         let sends: Vec<Output> =
             frames.map(|frame| Output::SendFrame { conn, frame: Arc::clone(frame) }).collect();
         self.outputs.extend(sends);
-        self.note_told(conn);
+        self.note_directory_sent(conn);
     }
 
     /// Plans the next search, while the cluster has members that are no subscribers.
