@@ -1,7 +1,7 @@
 //! The lifecycle of a control connection.
 //!
-//! This module checks which messages are allowed in each phase of a connection and cleans up when
-//! the connection closes.
+//! This module checks which messages are allowed in each phase of a connection, starts the session
+//! of an admitted node, and cleans up when the connection closes.
 //!
 //! The submodules handle related tasks:
 //!
@@ -17,8 +17,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::Code;
-use meetpoint_proto::wire::{ClientMessage, Offer, Refusal, ServerMessage, encode};
+use meetpoint_proto::wire::{ClientMessage, Offer, Refusal, ServerMessage, TAKES_PEER_NOTICE, encode};
 
+use crate::admission::rules::AdmissionResult;
 use crate::api::{ConnId, Disconnect, Event, Output};
 use crate::classification::Trigger;
 use crate::state::{Conn, Phase, Presence, Request, Timer};
@@ -237,6 +238,71 @@ impl Broker {
             Disconnect::CutOff => Departure::CutOff,
         };
         self.drop_conn(now, conn, departure);
+    }
+
+    /// Starts a session by adding the node to the cluster, setting its timers and announcing it to
+    /// its peers.
+    pub(crate) fn start_session(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        mut presence: Presence,
+        result: &AdmissionResult,
+    ) {
+        self.begin_access(now, conn, &mut presence);
+        let name = presence.cluster.clone();
+        let node = presence.node;
+        self.end_announced_presence(&presence.cluster, &presence.node, true);
+        self.timers.set(Timer::Forget(Box::new((presence.cluster.clone(), presence.node))), None);
+
+        let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
+        presence.announced = cluster.announced.len() < self.limits.announced_peers;
+        if presence.announced {
+            cluster.announced.insert(conn);
+        }
+        if cluster.subscribers.len() < self.limits.subscribers {
+            cluster.subscribers.insert(conn);
+        } else if !presence.supports(TAKES_PEER_NOTICE) {
+            // Older nodes do not report whether they still have peers from an earlier session, so
+            // assume that they do.
+            cluster.removals.with_peers.insert(conn);
+        }
+
+        cluster.members.insert(presence.node, conn);
+        cluster.refused.remove(&presence.node, &presence.name);
+        cluster.names.insert(presence.name.clone(), conn);
+        self.presences.insert(presence.id, conn);
+        self.outputs.push_back(Output::Event(Event::Joined {
+            presence: presence.id,
+            cluster: presence.cluster.clone(),
+            node: presence.node,
+            name: presence.name.clone(),
+        }));
+
+        let until_unix_s = presence.certificate.not_after_unix_s();
+        if let Some(state) = self.conns.get_mut(&conn) {
+            state.phase = Phase::Member(Box::new(presence));
+            self.sources.enter(state.source.ip());
+        }
+
+        self.set_membership_timer(now, conn, until_unix_s);
+        self.timers.set(Timer::Handshake(conn), None);
+        self.keepalive_changed(now, conn);
+
+        self.note_return(now, node);
+        self.record(conn);
+        self.review_permits_of(now, &name, node, false);
+        self.send_directory(conn);
+        self.plan_lag_search(now, &name);
+
+        // If the class is already known, the classification announces the node along with it.
+        if result.class().is_none() {
+            self.announce(conn);
+        }
+        self.send_ping(now, conn);
+        self.classify(now, conn, Trigger::Joined(*result));
+        self.refresh_member_relay(now, conn);
+        self.retry_waiting_for(now, conn);
     }
 
     /// Removes a connection. If it belonged to a member, this cancels the member's requests and

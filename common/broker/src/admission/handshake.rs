@@ -25,7 +25,7 @@ use meetpoint_proto::rules::Admission;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{
     CertificateText, Challenge, EarlyJoin, Hello, MAX_SECRETS, MAX_TEXT_LEN, PROTOCOL_VERSION, Proof,
-    Refusal, ServerMessage, TAKES_PEER_NOTICE, Welcome,
+    Refusal, ServerMessage, Welcome,
 };
 use meetpoint_proto::{
     Capability, Certificate, ClusterName, Code, EffectiveNetwork, NodeName, PresenceId, PublicKey,
@@ -34,11 +34,9 @@ use meetpoint_proto::{
 use crate::access::passes::check_length;
 use crate::admission::rules::AdmissionResult;
 use crate::api::{
-    AdmissionProof, AdmitRequest, ClusterConfig, ConnId, Event, Output, SecretProof, StunCredential,
-    TokenProof,
+    AdmissionProof, AdmitRequest, ClusterConfig, ConnId, Output, SecretProof, StunCredential, TokenProof,
 };
-use crate::classification::Trigger;
-use crate::state::{Claims, Cluster, Identity, Joining, MemberCertificate, Phase, Presence, Rights, Timer};
+use crate::state::{Claims, Cluster, Identity, Joining, MemberCertificate, Phase, Presence, Rights};
 use crate::{Broker, millis};
 
 /// The retry delay for a node that is awaiting approval.
@@ -505,71 +503,6 @@ impl Broker {
         for old in [same_node, same_name].into_iter().flatten() {
             self.close(now, old, Refusal::new(Code::Replaced));
         }
-    }
-
-    /// Starts a session by adding the node to the cluster, setting its timers and announcing it to
-    /// its peers.
-    pub(crate) fn start_session(
-        &mut self,
-        now: Instant,
-        conn: ConnId,
-        mut presence: Presence,
-        result: &AdmissionResult,
-    ) {
-        self.begin_access(now, conn, &mut presence);
-        let name = presence.cluster.clone();
-        let node = presence.node;
-        self.end_announced_presence(&presence.cluster, &presence.node, true);
-        self.timers.set(Timer::Forget(Box::new((presence.cluster.clone(), presence.node))), None);
-
-        let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
-        presence.announced = cluster.announced.len() < self.limits.announced_peers;
-        if presence.announced {
-            cluster.announced.insert(conn);
-        }
-        if cluster.subscribers.len() < self.limits.subscribers {
-            cluster.subscribers.insert(conn);
-        } else if !presence.supports(TAKES_PEER_NOTICE) {
-            // Older nodes do not report whether they still have peers from an earlier session, so
-            // assume that they do.
-            cluster.removals.with_peers.insert(conn);
-        }
-
-        cluster.members.insert(presence.node, conn);
-        cluster.refused.remove(&presence.node, &presence.name);
-        cluster.names.insert(presence.name.clone(), conn);
-        self.presences.insert(presence.id, conn);
-        self.outputs.push_back(Output::Event(Event::Joined {
-            presence: presence.id,
-            cluster: presence.cluster.clone(),
-            node: presence.node,
-            name: presence.name.clone(),
-        }));
-
-        let until_unix_s = presence.certificate.not_after_unix_s();
-        if let Some(state) = self.conns.get_mut(&conn) {
-            state.phase = Phase::Member(Box::new(presence));
-            self.sources.enter(state.source.ip());
-        }
-
-        self.set_membership_timer(now, conn, until_unix_s);
-        self.timers.set(Timer::Handshake(conn), None);
-        self.keepalive_changed(now, conn);
-
-        self.note_return(now, node);
-        self.record(conn);
-        self.review_permits_of(now, &name, node, false);
-        self.send_directory(conn);
-        self.plan_lag_search(now, &name);
-
-        // If the class is already known, the classification announces the node along with it.
-        if result.class().is_none() {
-            self.announce(conn);
-        }
-        self.send_ping(now, conn);
-        self.classify(now, conn, Trigger::Joined(*result));
-        self.refresh_member_relay(now, conn);
-        self.retry_waiting_for(now, conn);
     }
 }
 
