@@ -10,6 +10,14 @@ use crate::sources::SourceEvent;
 use crate::sources::pool::PoolChange;
 
 impl Driver {
+    /// Takes the seeds of a verified welcome in place of the earlier ones. Foreign servers and earlier releases name none.
+    pub(super) fn learn_servers(&mut self) {
+        let seeds = std::mem::take(&mut self.welcome_seeds);
+        if !seeds.is_empty() {
+            self.replace_servers(&seeds);
+        }
+    }
+
     /// Replaces the seeds that the server has listed before.
     pub(super) fn replace_servers(&mut self, seeds: &[String]) {
         let Some(current) = self.parts.servers.get(self.server) else { return };
