@@ -25,15 +25,20 @@
 //! * `power` saves power while the node is idle, dormant or suspended.
 
 mod access;
+mod candidates;
 mod capacity;
 mod data_channels;
+mod datagrams;
 mod detours;
 mod head_start;
+mod local_network;
 mod membership;
+mod messages;
 mod offers;
 mod pages;
 mod peers;
 mod power;
+mod queries;
 mod rate_limits;
 mod recovery;
 mod relay_choice;
@@ -48,32 +53,25 @@ mod verification;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::secret::channel::ChannelBinding;
-use meetpoint_proto::wire::{
-    ClientMessage, EarlyJoin, MAX_TEXT_LEN, MemberReport, PeerInfo, RoomUpdate, ServerMessage, StunAccess,
-    TAKES_ONE_ADDRESS,
-};
-use meetpoint_proto::{Capability, ClusterNetwork, NodeId, NodeName, Timers, addr};
-use meetpoint_stun::is_channel_data;
+use meetpoint_proto::wire::{EarlyJoin, MAX_TEXT_LEN, MemberReport};
+use meetpoint_proto::{NodeId, Timers, addr};
 use web_time::{Duration, Instant};
 
-use crate::api::{Base, CandidatePair, Config, Event, Input, Output, ServerRank, Socket, StreamId};
+use crate::api::{Config, Input, Output, ServerRank};
 use crate::backoff::Backoff;
 use crate::control::{Control, Step, WelcomeInfo};
-use crate::counters::Counters;
 use crate::data_channel::DataChannelEnd;
 use crate::env::Env;
 use crate::leases::Leases;
-use crate::nat::{self, Nat};
+use crate::nat::Nat;
 use crate::network::Network;
 use crate::path;
-use crate::relay::{RelaySet, Relays, Survey};
+use crate::relay::{RelaySet, Survey};
 use crate::requests::Requests;
 use crate::rooms::Rooms;
-use crate::stun::{Class, Datagram, Method};
+use candidates::ReportedCandidates;
 use capacity::Tickets;
-use membership::ReportedCandidates;
 use offers::Offers;
 use peers::Peer;
 use power::PowerState;
@@ -81,9 +79,6 @@ use rendezvous::Rendezvous;
 pub use rendezvous::Serving;
 use sites::{RelayList, Sites};
 use stale_socket::StaleSocket;
-
-/// Announced peers whose arrival is noticed, unless `max_peers` is higher.
-const MAX_PRESENT_PEERS: usize = 1_024;
 
 /// The agent's timers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -246,68 +241,6 @@ impl Agent {
         self
     }
 
-    /// The peer's name in its certificate, if this node was introduced to the peer and may still have a path to it.
-    #[must_use]
-    pub fn peer_name(&self, peer: &NodeId) -> Option<&NodeName> {
-        self.peers.get(peer).map(|peer| &peer.name)
-    }
-
-    /// The capabilities in that certificate.
-    #[must_use]
-    pub fn peer_capabilities(&self, peer: &NodeId) -> &[Capability] {
-        self.peers.get(peer).map_or(&[], |peer| &peer.capabilities)
-    }
-
-    /// The addresses at which a server has last observed this node, one for each family at most. They outlast the loss of the server.
-    #[must_use]
-    pub fn observed_addrs(&self) -> Vec<SocketAddr> {
-        self.nat.observed().values().copied().collect()
-    }
-
-    /// The relay to which a stream is being opened.
-    #[must_use]
-    pub fn relay_access(&self, stream: StreamId) -> Option<&StunAccess> {
-        let allocating = self.relays.all().find(|relays| relays.is_opening(stream));
-        let server = allocating.and_then(Relays::server).or_else(|| self.survey.relay_of(stream))?;
-        Some(&server.access)
-    }
-
-    /// The packets that some path to the peer drops although it passes checks.
-    #[must_use]
-    pub fn black_hole(&self, peer: &NodeId) -> Option<BlackHole> {
-        self.peers.get(peer)?.path.black_hole()
-    }
-
-    /// The port of the relay's STUN server, if it does not answer over UDP.
-    #[must_use]
-    pub fn blocked_udp_port(&self) -> Option<u16> {
-        if self.env.is_page { None } else { self.relays.home.blocked_udp_port() }
-    }
-
-    /// Whether the server has listed a relay that this node can use.
-    #[must_use]
-    pub fn has_relay(&self) -> bool {
-        self.relays.home.server().is_some()
-    }
-
-    /// When the peer last asked for a path to this node, if there still is one or may soon be.
-    #[must_use]
-    pub fn last_connect_request(&self, peer: &NodeId) -> Option<Instant> {
-        self.peers.get(peer)?.last_request
-    }
-
-    /// Whether the node is present at its cluster's home server.
-    #[must_use]
-    pub fn is_at_home(&self) -> bool {
-        self.control.is_at_home()
-    }
-
-    /// The time by the server's clock, in milliseconds since 1970.
-    #[must_use]
-    pub fn server_unix_ms(&self, now: Instant) -> Option<u64> {
-        self.membership.as_ref().map(|membership| membership.clock.unix_ms(now))
-    }
-
     /// Returns the handshake messages to send with the request that opens the control connection.
     ///
     /// Calling this is optional, and saves up to two round trips. The server must already be
@@ -407,11 +340,6 @@ impl Agent {
         self.settle(now);
     }
 
-    fn on_interfaces(&mut self, now: Instant, network: Network) {
-        let reach = self.network.reach().cloned();
-        self.set_network(now, network.with_reach(reach));
-    }
-
     /// Handles expired timers. Call it when the time from [`Agent::poll_timeout`] has come; early or late is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.detect_overload(now);
@@ -453,12 +381,6 @@ impl Agent {
         self.env.pop()
     }
 
-    /// The counters since the start.
-    #[must_use]
-    pub fn counters(&self) -> &Counters {
-        &self.env.counters
-    }
-
     /// Updates the timers.
     fn settle(&mut self, now: Instant) {
         if self.tickets.has_active() {
@@ -487,39 +409,6 @@ impl Agent {
         }
     }
 
-    /// Acts on the outputs of the NAT machine.
-    fn drain_nat(&mut self, now: Instant) {
-        while let Some(event) = self.nat.poll_event() {
-            match event {
-                nat::NatEvent::Asked => {
-                    self.choose_relay();
-                    self.relays.await_udp(now);
-                }
-                nat::NatEvent::Switched => {
-                    self.choose_relay();
-                    self.replace_relays(now);
-                }
-                nat::NatEvent::Answered => {
-                    self.on_udp_response(now);
-                    if self.nat.fixed_port.is_some() {
-                        self.send_candidates();
-                    }
-                }
-                nat::NatEvent::Unblocked => self.feed_paths(now, || path::Input::NewNetwork),
-                nat::NatEvent::Rebound => self.on_nat_rebinding(now),
-                nat::NatEvent::Mapping(mapping) => {
-                    self.on_mapping_discovered(now, mapping);
-                    self.send_candidates();
-                }
-                nat::NatEvent::Behavior(behavior) if self.control.is_member() => {
-                    self.env.send(ClientMessage::Behavior { behavior });
-                    self.env.event(Event::Behavior(behavior));
-                }
-                nat::NatEvent::Behavior(_) => {}
-            }
-        }
-    }
-
     /// Runs `act` on the control machine, and acts on the resulting step.
     fn control(&mut self, now: Instant, act: impl FnOnce(&mut Control, &mut Env) -> Step) {
         match act(&mut self.control, &mut self.env) {
@@ -530,173 +419,6 @@ impl Agent {
             Step::PassFailed => self.rooms.pass_settled(&mut self.env),
             Step::Lost => self.on_session_ended(now),
             Step::Deliver(message) => self.deliver(now, *message),
-        }
-    }
-
-    fn deliver(&mut self, now: Instant, message: ServerMessage) {
-        self.power_message(now, &message);
-        match message {
-            ServerMessage::Classified { class, evidence, observed, relayed } => {
-                self.rendezvous.classified(class, evidence, observed);
-                self.env.event(Event::Classified { class, evidence, observed, relayed });
-            }
-            ServerMessage::Cluster { effective, stun } => self.on_cluster_changed(now, effective, stun),
-            // The shell keeps the list of servers.
-            ServerMessage::Seeds { .. } => {}
-            ServerMessage::Witness { to, nonce }
-                if addr::is_public(to.ip()) && self.network.may_probe(to) =>
-            {
-                self.survey
-                    .with_socket(&mut self.env, to.is_ipv6(), |env| self.nat.witness(env, now, to, nonce));
-            }
-            ServerMessage::Peers { peers } => {
-                for peer in peers {
-                    self.peer(now, peer);
-                }
-            }
-            ServerMessage::PeerLeft { id, silent } => {
-                self.present.remove(&id);
-                self.listed_until.remove(&id);
-                if let Some(peer) = self.peers.get_mut(&id) {
-                    peer.is_present = false;
-                }
-                self.env.event(Event::PeerLeft { id, silent });
-                if silent {
-                    self.repeat_requests_for(now, id);
-                }
-            }
-            ServerMessage::Revoked(revocation) => self.on_peer_revoked(now, &revocation),
-            ServerMessage::Wanted => self.relays.home.wanted(now, &mut self.env),
-            ServerMessage::Introduction(introduction) => self.on_introduction(now, *introduction),
-            ServerMessage::Candidates { ticket, candidates } => {
-                self.on_late_candidates(now, ticket, &candidates);
-            }
-            ServerMessage::Relays { servers, closed } => self.relays_listed(now, servers, closed),
-            ServerMessage::MemberRelay(access) => self.on_member_relay(now, *access),
-            ServerMessage::RelayChoice { peer, relays } => {
-                self.feed_path(now, peer, path::Input::RelayChoice(relays));
-            }
-            ServerMessage::RelayQuota { exhausted } => self.set_relay_quota(now, exhausted),
-            ServerMessage::RateLimited { peer, limit } => self.on_peer_rate_limited(peer, limit),
-            ServerMessage::Lease { request, answer } => {
-                self.leases.answered(&mut self.env, now, request, answer);
-            }
-            ServerMessage::LeaseEnded { name, token } => {
-                self.leases.ended(&mut self.env, now, &name, token);
-            }
-            ServerMessage::ConnectFailed { request, refusal } => self.connect_failed(now, request, refusal),
-            ServerMessage::Rules { has_rules } if self.is_at_home() => {
-                self.set_has_rules(now, has_rules);
-                self.watch_all_permits();
-            }
-            ServerMessage::Permit { peer, permit } if self.is_at_home() => {
-                self.on_permit(now, peer, *permit);
-            }
-            ServerMessage::Room { room, update: RoomUpdate::Left(id), is_final: true, .. } => {
-                self.rooms.on_final_departure(&mut self.env, &room, id);
-            }
-            ServerMessage::Room { room, update, receipt, .. } => {
-                self.rooms.update(&mut self.env, now, &room, update, receipt.as_deref(), |env| {
-                    self.control.fetch_pass(env)
-                });
-            }
-            // The control machine handles all other messages itself.
-            _ => self.env.counters.control_refused += 1,
-        }
-    }
-
-    /// Passes a peer on to the application, unless it is not trusted or has an invalid name.
-    fn peer(&mut self, now: Instant, peer: PeerInfo) {
-        let Some(peer) = self.verified_entry(now, peer) else { return };
-        let Ok(name) = peer.name.parse::<NodeName>() else {
-            self.env.counters.control_refused += 1;
-            return;
-        };
-        if peer.id != self.id {
-            if self.present.len() < MAX_PRESENT_PEERS.max(self.env.max_peers) && self.present.insert(peer.id)
-            {
-                self.requests.arrived(now, &peer.id, &name);
-            }
-            self.rendezvous.peer_classified(peer.id, peer.class);
-            if let Some(known) = self.peers.get_mut(&peer.id) {
-                known.is_present = peer.name == known.name.as_str();
-            }
-            self.env.event(Event::Peer(peer));
-        }
-    }
-
-    fn datagram(&mut self, now: Instant, socket: Socket, source: SocketAddr, payload: &[u8]) {
-        let source = addr::unmap(source);
-        if socket == Socket::Main {
-            self.on_main_datagram(source);
-        }
-        if payload.first().is_some_and(|first| is_channel_data(*first)) {
-            return match self.relays.at(socket, source).read_channel(socket, source, payload) {
-                Some((pair, data)) => self.on_relayed_data(now, pair, data),
-                None => self.env.counters.unsolicited += 1,
-            };
-        }
-        let datagram = Datagram::parse(payload);
-        let Some((method, datagram)) = datagram.and_then(|datagram| Some((datagram.method()?, datagram)))
-        else {
-            self.env.counters.malformed += 1;
-            return;
-        };
-        if method != Method::Binding {
-            return self.on_turn_message(now, (socket, source), &datagram);
-        }
-        let pair = |base| CandidatePair { base, remote: source };
-        let (env, network) = (&mut self.env, &self.network);
-        match (socket, datagram.class()) {
-            (Socket::Survey | Socket::Stream(_), _) => {
-                self.stale_socket.on_response(now, datagram.id(), source);
-                if let Some(observations) = self.survey.answered(now, env, source, &datagram) {
-                    self.nat.compare(now, observations);
-                }
-            }
-            (Socket::Probe, _) => self.nat.probe_heard(env, network, now, source, &datagram),
-            (Socket::Extra(number), Class::Request) if self.budget.sockets.is_open(number) => {
-                self.handle_check(now, pair(Base::Extra(number)), &datagram);
-            }
-            (Socket::Extra(number), Class::Success | Class::Error) => {
-                self.handle_check_response(now, pair(Base::Extra(number)), &datagram);
-            }
-            (Socket::Main, Class::Request) => self.handle_check(now, pair(Base::Main), &datagram),
-            (Socket::Main, _) if datagram.is_signal() => self.handle_signal(now, pair(Base::Main), &datagram),
-            (Socket::Main, Class::Indication) => {
-                // Only a PUBLIC cluster rejects a node for a missing proof.
-                let reports_inconclusive = self.membership.as_ref().is_some_and(|server| {
-                    server.kind == ClusterNetwork::Public && server.revision >= TAKES_ONE_ADDRESS
-                });
-                self.nat.dialled_back(env, now, source.ip(), &datagram, reports_inconclusive);
-            }
-            (Socket::Main, Class::Success) if self.nat.is_new_flow_response(&datagram) => {
-                if datagram.mapped().is_some_and(|mapped| self.nat.record_new_flow(mapped)) {
-                    self.send_candidates();
-                }
-            }
-            (Socket::Main, Class::Success | Class::Error) => {
-                if !self.nat.heard(env, network, now, source, &datagram) {
-                    self.handle_check_response(now, pair(Base::Main), &datagram);
-                } else if self.membership.as_ref().is_some_and(|joined| joined.server == source.ip()) {
-                    self.control.machine_responded();
-                }
-            }
-            (Socket::Carrier(carrier), Class::Request) => {
-                self.handle_check(now, pair(Base::Carrier(carrier)), &datagram);
-            }
-            (Socket::Carrier(carrier), Class::Success | Class::Error) => {
-                self.handle_check_response(now, pair(Base::Carrier(carrier)), &datagram);
-            }
-            (Socket::DataChannel(id), Class::Request) => {
-                self.handle_check(now, pair(Base::DataChannel(id)), &datagram);
-            }
-            (Socket::DataChannel(id), Class::Success | Class::Error) => {
-                self.handle_check_response(now, pair(Base::DataChannel(id)), &datagram);
-            }
-            (Socket::Extra(_) | Socket::Carrier(_) | Socket::DataChannel(_), _) => {
-                self.env.counters.unsolicited += 1;
-            }
         }
     }
 }

@@ -5,8 +5,6 @@
 //! components such as NAT discovery and relaying. The agent also keeps the server informed of the
 //! node's candidates: the addresses where peers may be able to reach it.
 
-use std::net::{IpAddr, SocketAddr};
-
 use meetpoint_proto::wire::{ClientMessage, IGNORES_NEW_TYPES, Refusal, Renewal, Resumption, StunAccess};
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, addr};
 use web_time::Instant;
@@ -16,13 +14,10 @@ use super::sites::{RelayList, Sites};
 use crate::api::Event;
 use crate::control::WelcomeInfo;
 use crate::env::ServerClock;
-use crate::network::{Network, Reach};
+use crate::network::Reach;
 use crate::requests::Purpose;
 use crate::stun::{self, Credential, MAX_ECHO_LEN};
 use crate::{nat, path};
-
-/// The host, relayed and port-mapped candidates that were last sent to the server, in that order.
-pub(super) type ReportedCandidates = [Vec<SocketAddr>; 3];
 
 impl Agent {
     /// Handles the start of a session. The server has no state from earlier sessions, so the node
@@ -278,116 +273,6 @@ impl Agent {
         }
 
         self.plan_pass(now);
-    }
-
-    /// Handles a change to the machine's network interfaces.
-    pub(super) fn set_network(&mut self, now: Instant, network: Network) {
-        if network == self.network {
-            return;
-        }
-        if network.is_reordered(&self.network) {
-            // The addresses are the same, but the default route has moved to another interface.
-            self.network = network;
-            return self.send_candidates();
-        }
-
-        let has_lost_address = self.network.has_more_than(&network);
-        let has_gained_address = network.has_gained_address(&self.network);
-        let has_changed_port = network.has_changed_port(&self.network);
-        self.network = network;
-        self.env.quiet = None;
-
-        if has_gained_address || has_changed_port {
-            self.review_paths_soon(now);
-        }
-        if has_lost_address || has_changed_port {
-            self.rendezvous.moved();
-            // A candidate pair may have been using the lost address.
-            self.feed_paths(now, || path::Input::Revalidate);
-        }
-
-        self.nat.forget(&mut self.env);
-        self.nat.review_mapping(&mut self.env, &self.network);
-        self.budget.sockets.network_changed();
-        self.survey.reset(&mut self.env);
-
-        self.send_candidates();
-        self.nat.refresh(now);
-        self.relays.probe(now, &mut self.env);
-        self.feed_paths(now, || path::Input::NewNetwork);
-        self.nat.start(&mut self.env, &self.network, now);
-
-        if has_gained_address {
-            self.control(now, |control, env| control.on_network_available(env, now));
-        }
-    }
-
-    /// Handles a change to the machine's addresses or routes. `source` is the local address that is
-    /// now used to reach the server.
-    ///
-    /// If that address has changed, the node reconnects to the server, discovers its new NAT
-    /// mapping, and requests a new introduction to each connected peer, all concurrently. The
-    /// introductions are needed because a peer's NAT may drop all packets from the new address.
-    /// Keys, paths and the application's connections are preserved.
-    pub(super) fn on_route_changed(&mut self, now: Instant, source: Option<IpAddr>) {
-        let has_moved = source.is_some() && self.source != source;
-        self.source = source.or(self.source);
-
-        self.control(now, |control, env| control.on_route_changed(env, now, has_moved));
-        self.nat.refresh(now);
-        self.feed_paths(now, || path::Input::Revalidate);
-
-        if has_moved {
-            self.survey.reset(&mut self.env);
-            for peer in self.peers_to_reintroduce() {
-                self.request_reintroduction(now, peer);
-            }
-        }
-    }
-
-    /// Handles a NAT rebinding, which gives the node a new external address.
-    pub(super) fn on_nat_rebinding(&mut self, now: Instant) {
-        self.migrate_allocations(now);
-        for peer in self.peers_to_reintroduce() {
-            self.feed_path(now, peer, path::Input::Rebound);
-        }
-    }
-
-    /// Returns the local addresses to advertise to peers.
-    ///
-    /// Private addresses on tunnel interfaces are normally excluded. The tunnel might itself run
-    /// over the peer connection, so moving that connection into the tunnel would create a loop.
-    /// There are two exceptions: when the node is restricted to the private network, and when the
-    /// tunnel leads to the server.
-    pub(super) fn host_candidates(&self) -> Vec<SocketAddr> {
-        let is_needed =
-            |ip: IpAddr| self.network.reach().is_some_and(|reach| reach.private_only || reach.local == ip);
-
-        let mut hosts = self.network.candidates();
-        hosts.retain(|host| {
-            !self.tunnels.contains(&host.ip()) || addr::is_public(host.ip()) || is_needed(host.ip())
-        });
-        hosts
-    }
-
-    /// Sends this node's candidates to the server if they have changed.
-    pub(super) fn send_candidates(&mut self) {
-        if !self.control.is_member() {
-            return;
-        }
-        let Some(reach) = self.network.reach() else { return };
-
-        let mapped = if reach.private_only {
-            Vec::new()
-        } else {
-            self.nat.forwarded().chain(self.nat.moved_mapping()).collect()
-        };
-        let candidates = [self.host_candidates(), self.relays.candidates(), mapped];
-        if self.reported_candidates.as_ref() != Some(&candidates) {
-            let [host, relay, mapped] = candidates.clone();
-            self.env.send(ClientMessage::Candidates { host, relay, mapped });
-            self.reported_candidates = Some(candidates);
-        }
     }
 
     /// Reports this node's view of the member list (from the cluster layer add-on) to the server.

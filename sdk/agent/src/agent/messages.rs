@@ -1,0 +1,106 @@
+//! Routes the server's messages to the components that handle them.
+
+use meetpoint_proto::wire::{PeerInfo, RoomUpdate, ServerMessage};
+use meetpoint_proto::{NodeName, addr};
+use web_time::Instant;
+
+use super::Agent;
+use crate::api::Event;
+use crate::path;
+
+/// Announced peers whose arrival is noticed, unless `max_peers` is higher.
+const MAX_PRESENT_PEERS: usize = 1_024;
+
+impl Agent {
+    pub(super) fn deliver(&mut self, now: Instant, message: ServerMessage) {
+        self.power_message(now, &message);
+        match message {
+            ServerMessage::Classified { class, evidence, observed, relayed } => {
+                self.rendezvous.classified(class, evidence, observed);
+                self.env.event(Event::Classified { class, evidence, observed, relayed });
+            }
+            ServerMessage::Cluster { effective, stun } => self.on_cluster_changed(now, effective, stun),
+            // The shell keeps the list of servers.
+            ServerMessage::Seeds { .. } => {}
+            ServerMessage::Witness { to, nonce }
+                if addr::is_public(to.ip()) && self.network.may_probe(to) =>
+            {
+                self.survey
+                    .with_socket(&mut self.env, to.is_ipv6(), |env| self.nat.witness(env, now, to, nonce));
+            }
+            ServerMessage::Peers { peers } => {
+                for peer in peers {
+                    self.peer(now, peer);
+                }
+            }
+            ServerMessage::PeerLeft { id, silent } => {
+                self.present.remove(&id);
+                self.listed_until.remove(&id);
+                if let Some(peer) = self.peers.get_mut(&id) {
+                    peer.is_present = false;
+                }
+                self.env.event(Event::PeerLeft { id, silent });
+                if silent {
+                    self.repeat_requests_for(now, id);
+                }
+            }
+            ServerMessage::Revoked(revocation) => self.on_peer_revoked(now, &revocation),
+            ServerMessage::Wanted => self.relays.home.wanted(now, &mut self.env),
+            ServerMessage::Introduction(introduction) => self.on_introduction(now, *introduction),
+            ServerMessage::Candidates { ticket, candidates } => {
+                self.on_late_candidates(now, ticket, &candidates);
+            }
+            ServerMessage::Relays { servers, closed } => self.relays_listed(now, servers, closed),
+            ServerMessage::MemberRelay(access) => self.on_member_relay(now, *access),
+            ServerMessage::RelayChoice { peer, relays } => {
+                self.feed_path(now, peer, path::Input::RelayChoice(relays));
+            }
+            ServerMessage::RelayQuota { exhausted } => self.set_relay_quota(now, exhausted),
+            ServerMessage::RateLimited { peer, limit } => self.on_peer_rate_limited(peer, limit),
+            ServerMessage::Lease { request, answer } => {
+                self.leases.answered(&mut self.env, now, request, answer);
+            }
+            ServerMessage::LeaseEnded { name, token } => {
+                self.leases.ended(&mut self.env, now, &name, token);
+            }
+            ServerMessage::ConnectFailed { request, refusal } => self.connect_failed(now, request, refusal),
+            ServerMessage::Rules { has_rules } if self.is_at_home() => {
+                self.set_has_rules(now, has_rules);
+                self.watch_all_permits();
+            }
+            ServerMessage::Permit { peer, permit } if self.is_at_home() => {
+                self.on_permit(now, peer, *permit);
+            }
+            ServerMessage::Room { room, update: RoomUpdate::Left(id), is_final: true, .. } => {
+                self.rooms.on_final_departure(&mut self.env, &room, id);
+            }
+            ServerMessage::Room { room, update, receipt, .. } => {
+                self.rooms.update(&mut self.env, now, &room, update, receipt.as_deref(), |env| {
+                    self.control.fetch_pass(env)
+                });
+            }
+            // The control machine handles all other messages itself.
+            _ => self.env.counters.control_refused += 1,
+        }
+    }
+
+    /// Passes a peer on to the application, unless it is not trusted or has an invalid name.
+    fn peer(&mut self, now: Instant, peer: PeerInfo) {
+        let Some(peer) = self.verified_entry(now, peer) else { return };
+        let Ok(name) = peer.name.parse::<NodeName>() else {
+            self.env.counters.control_refused += 1;
+            return;
+        };
+        if peer.id != self.id {
+            if self.present.len() < MAX_PRESENT_PEERS.max(self.env.max_peers) && self.present.insert(peer.id)
+            {
+                self.requests.arrived(now, &peer.id, &name);
+            }
+            self.rendezvous.peer_classified(peer.id, peer.class);
+            if let Some(known) = self.peers.get_mut(&peer.id) {
+                known.is_present = peer.name == known.name.as_str();
+            }
+            self.env.event(Event::Peer(peer));
+        }
+    }
+}

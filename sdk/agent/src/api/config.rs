@@ -1,0 +1,60 @@
+//! The agent's configuration.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use ed25519_dalek::SigningKey;
+use meetpoint_proto::wire::Profile;
+use meetpoint_proto::{
+    ClusterName, ClusterNetwork, ClusterSecret, JoinToken, MembershipCertificate, NetworkType, NodeName,
+};
+
+/// The node's configuration. Only the secrets change during its life.
+#[derive(Clone)]
+pub struct Config {
+    /// The node's key.
+    pub key: SigningKey,
+    /// Cluster to join.
+    pub cluster: ClusterName,
+    /// Name to join under.
+    pub name: NodeName,
+    /// The join token, if the node joins with one.
+    pub token: Option<JoinToken>,
+    /// The cluster secrets to join with, the newest first; at most [`meetpoint_proto::wire::MAX_SECRETS`] are used.
+    pub secrets: Vec<ClusterSecret>,
+    /// The certificate that admits the node at servers that are not the cluster's home.
+    pub membership: Option<MembershipCertificate>,
+    /// The node's description of itself; refused by the server if it is not within its bounds.
+    pub profile: Profile,
+    /// The network type that the user declares.
+    pub declared: Option<NetworkType>,
+    /// The node's address, if the user gave it.
+    pub node_addr: Option<SocketAddr>,
+    /// The cluster type that the user insists on. With `Private` nothing leaves the private network.
+    pub expect: Option<ClusterNetwork>,
+    /// The key lives only as long as the process.
+    pub ephemeral: bool,
+    /// The node takes another name if the operator has given it one.
+    pub renamable: bool,
+    /// Software version, for the registry.
+    pub version: String,
+    /// The backoff for reconnecting.
+    pub backoff: BackoffConfig,
+}
+
+/// Exponential backoff with jitter: each delay is between a quarter of its ceiling and all of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BackoffConfig {
+    /// First delay.
+    pub base: Duration,
+    /// Longest delay.
+    pub max: Duration,
+    /// How long the node tries to reach a server before it ends. `None`: for ever.
+    pub give_up_after: Option<Duration>,
+}
+
+impl Default for BackoffConfig {
+    fn default() -> Self {
+        Self { base: Duration::from_secs(1), max: Duration::from_secs(30), give_up_after: None }
+    }
+}
