@@ -326,7 +326,7 @@ impl Agent {
                 self.send_member_report();
             }
             Input::Offers(offers) => self.set_offers(now, offers),
-            Input::Lease { lease, wish } => self.leases.wish(&mut self.env, now, lease, wish),
+            Input::Lease { lease, wish } => self.leases.request(&mut self.env, now, lease, wish),
             Input::Detours(after) => self.set_detours(now, after),
             Input::Pass(pass) => self.control(now, |control, env| control.pass_fetched(env, now, pass)),
             Input::EnterRoom { room, metadata } => self.rooms.enter(&mut self.env, room, metadata),

@@ -31,7 +31,8 @@ use decisions::{Decisions, Wanted};
 const RENEW_TTL_DIVISOR: u32 = 3;
 /// The application has the TTL divided by this to stop its work.
 const MARGIN_TTL_DIVISOR: u32 = 10;
-/// A grant older than the TTL divided by this is renewed before the application gets it: the request had to wait.
+/// A grant older than the TTL divided by this is renewed before the application gets it: the
+/// request had to wait.
 const STALE_TTL_DIVISOR: u32 = 2;
 /// Delay before a request is repeated that the server could not carry out.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -54,17 +55,25 @@ struct Lease {
     /// The number of the request that takes the lease.
     take: u32,
     grant: Option<Grant>,
-    is_writing: bool,
-    /// The state to store after the running write.
-    next_write: Option<Vec<u8>>,
+    write: WriteState,
     /// The application has released the lease.
     is_ending: bool,
+}
+
+/// The progress of saving a lease's state. Only one write is in flight at a time.
+#[derive(Debug)]
+enum WriteState {
+    Idle,
+    /// A write is in flight. `next` is the latest state that the application has written since.
+    InFlight {
+        next: Option<Vec<u8>>,
+    },
 }
 
 #[derive(Debug)]
 struct Grant {
     token: u64,
-    standing: GrantState,
+    state: GrantState,
     is_renewing: bool,
 }
 
@@ -76,7 +85,7 @@ enum GrantState {
     Lost,
 }
 
-/// A request that is not answered.
+/// A request that is waiting for its response.
 #[derive(Debug)]
 struct Open {
     lease: u32,
@@ -84,12 +93,23 @@ struct Open {
     sent: Instant,
 }
 
+/// Whether the current server can handle lease requests.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum ServerSupport {
+    /// The node has no server, so requests wait for the next one.
+    #[default]
+    Offline,
+    Supported,
+    /// The server does not store leases, so new requests are rejected.
+    Unsupported,
+}
+
 /// The leases that the application has or waits for.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
-    /// Whether the present server keeps leases; `None`: the node has no server.
-    server: Option<bool>,
-    /// The number of the last request. It begins at random, so that no earlier process of this node had the same.
+    server: ServerSupport,
+    /// The number of the last request. It starts at a random value, so that it differs from the
+    /// numbers that earlier processes of this node have used.
     last: Option<u32>,
     leases: BTreeMap<u32, Lease>,
     open: BTreeMap<u32, Open>,
@@ -102,8 +122,8 @@ impl Leases {
         self.timers.next()
     }
 
-    pub(crate) fn wish(&mut self, env: &mut Env, now: Instant, lease: u32, wish: LeaseWish) {
-        match wish {
+    pub(crate) fn request(&mut self, env: &mut Env, now: Instant, lease: u32, request: LeaseWish) {
+        match request {
             LeaseWish::Take { .. } if self.leases.len() >= MAX_LEASE_REQUESTS => {
                 emit(env, lease, LeaseNews::Refused(Refusal::new(Code::TooManyLeases)));
             }
@@ -115,8 +135,7 @@ impl Leases {
                     waits: wait,
                     take,
                     grant: None,
-                    is_writing: false,
-                    next_write: None,
+                    write: WriteState::Idle,
                     is_ending: false,
                 };
                 self.leases.insert(lease, new);
@@ -131,12 +150,13 @@ impl Leases {
         }
     }
 
-    /// The node is a member again. Whatever was not answered is sent again.
+    /// Handles a join by resending all pending requests.
     pub(crate) fn joined(&mut self, env: &mut Env, now: Instant, is_served: bool) {
-        self.server = Some(is_served);
+        self.server = if is_served { ServerSupport::Supported } else { ServerSupport::Unsupported };
         if !is_served {
             return self.refuse_all(env, now);
         }
+
         for open in self.open.values_mut() {
             open.sent = now;
             env.send(ClientMessage::Lease(open.message.clone()));
@@ -148,13 +168,15 @@ impl Leases {
 
     /// The connection to the server is lost.
     pub(crate) fn server_lost(&mut self) {
-        self.server = None;
+        self.server = ServerSupport::Offline;
     }
 
-    /// This server keeps no leases. Leases that the node holds stay until their time is over: it may come back to its own server.
+    /// Rejects the requests that need a server that stores leases. The leases that the node holds
+    /// remain until they expire, because it may return to its home server.
     fn refuse_all(&mut self, env: &mut Env, now: Instant) {
         let is_for_others =
             |ask: &LeaseOperation| matches!(ask, LeaseOperation::Renew { .. } | LeaseOperation::End { .. });
+
         let refused = self.open.extract_if(.., |_, open| !is_for_others(&open.message.ask));
         for (_, open) in refused.collect::<Vec<_>>() {
             self.settle(env, now, open, Err(Refusal::new(Code::NoLeases)));
@@ -166,7 +188,7 @@ impl Leases {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
                 Timer::Ask(lease) => match self.leases.get_mut(&lease).map(|known| &mut known.grant) {
-                    Some(Some(grant)) if !grant.is_renewing && grant.standing != GrantState::Lost => {
+                    Some(Some(grant)) if !grant.is_renewing && grant.state != GrantState::Lost => {
                         grant.is_renewing = true;
                         let token = grant.token;
                         self.ask(env, now, lease, LeaseOperation::Renew { token });
@@ -176,8 +198,8 @@ impl Leases {
                 },
                 Timer::Lost(lease) => self.lose(env, now, lease),
                 Timer::Decide => {
-                    if let Some((message, _)) =
-                        self.decisions.open.as_ref().filter(|_| self.server == Some(true))
+                    if self.server == ServerSupport::Supported
+                        && let Some((message, _)) = &self.decisions.open
                     {
                         env.send(ClientMessage::Lease(message.clone()));
                     }
@@ -186,12 +208,13 @@ impl Leases {
         }
     }
 
-    /// The server has answered.
+    /// Handles the server's response to a request.
     pub(crate) fn answered(&mut self, env: &mut Env, now: Instant, request: u32, answer: LeaseAnswer) {
         if self.decisions.open.as_ref().is_some_and(|open| open.0.request == request) {
             return self.decided(env, now, answer);
         }
         let Some(open) = self.open.remove(&request) else { return };
+
         let result = match (&open.message.ask, answer) {
             (LeaseOperation::Take { .. }, LeaseAnswer::Taken { token, state }) => {
                 return self.granted(env, now, &open, token, state);
@@ -211,10 +234,11 @@ impl Leases {
                 | LeaseAnswer::Unknown,
             ) => Err(Refusal::new(Code::BadMessage)),
         };
+
         self.settle(env, now, open, result);
     }
 
-    /// The server has ended a grant.
+    /// Handles a grant that the server has revoked.
     pub(crate) fn ended(&mut self, env: &mut Env, now: Instant, name: &str, token: u64) {
         let is_it = |lease: &Lease| {
             lease.name.as_str() == name && lease.grant.as_ref().is_some_and(|grant| grant.token == token)
@@ -249,11 +273,12 @@ impl Leases {
     fn ask_by(&mut self, env: &mut Env, now: Instant, lease: u32, request: u32, ask: LeaseOperation) {
         let Some(known) = self.leases.get(&lease) else { return };
         let message = LeaseRequest { request, name: known.name.to_string(), ask };
-        if self.server == Some(true) {
+        if self.server == ServerSupport::Supported {
             env.send(ClientMessage::Lease(message.clone()));
         }
+
         self.open.insert(request, Open { lease, message, sent: now });
-        if self.server == Some(false) {
+        if self.server == ServerSupport::Unsupported {
             self.refuse_all(env, now);
         }
     }
@@ -261,11 +286,12 @@ impl Leases {
     fn write(&mut self, env: &mut Env, now: Instant, lease: u32, state: Vec<u8>) {
         let Some(known) = self.leases.get_mut(&lease) else { return };
         let Some(grant) = &known.grant else { return };
-        if known.is_writing {
-            known.next_write = Some(state);
+        if let WriteState::InFlight { next } = &mut known.write {
+            *next = Some(state);
             return;
         }
-        known.is_writing = true;
+
+        known.write = WriteState::InFlight { next: None };
         let ask = LeaseOperation::Write { token: grant.token, state: LeaseState(state) };
         self.ask(env, now, lease, ask);
     }
@@ -273,9 +299,11 @@ impl Leases {
     fn end(&mut self, env: &mut Env, now: Instant, lease: u32) {
         let Some(known) = self.leases.get_mut(&lease) else { return };
         known.is_ending = true;
-        let (take, ttl) = (known.take, known.ttl);
+        let Lease { take, ttl, .. } = *known;
+
         self.open.retain(|_, open| open.lease != lease);
         self.timers.set(Timer::Ask(lease), None);
+
         // Without an answer the lease ends by itself.
         let until = self.timers.get(&Timer::Lost(lease)).unwrap_or(now + ttl);
         self.timers.set(Timer::Lost(lease), Some(until));
@@ -284,8 +312,9 @@ impl Leases {
 
     fn granted(&mut self, env: &mut Env, now: Instant, open: &Open, token: u64, state: LeaseState) {
         let Some(lease) = self.leases.get_mut(&open.lease) else { return };
-        lease.grant = Some(Grant { token, standing: GrantState::Stale(state.0), is_renewing: false });
+        lease.grant = Some(Grant { token, state: GrantState::Stale(state.0), is_renewing: false });
         self.timers.set(Timer::Lost(open.lease), Some(now + lease.ttl));
+
         if now < open.sent + lease.ttl / STALE_TTL_DIVISOR {
             self.hold(env, open.lease, open.sent);
         } else {
@@ -293,16 +322,18 @@ impl Leases {
         }
     }
 
-    /// Schedules the renewal and the loss of a grant. Both count from `sent`, which is before the server began its TTL.
+    /// Schedules the renewal and the loss of a grant. Both count from `sent`, which is before the
+    /// server began its TTL.
     fn hold(&mut self, env: &mut Env, lease: u32, sent: Instant) {
         let Some(Lease { ttl, grant: Some(grant), .. }) = self.leases.get_mut(&lease) else { return };
-        if grant.standing == GrantState::Lost {
+        if grant.state == GrantState::Lost {
             return;
         }
+
         grant.is_renewing = false;
         self.timers.set(Timer::Ask(lease), Some(sent + *ttl / RENEW_TTL_DIVISOR));
         self.timers.set(Timer::Lost(lease), Some(sent + *ttl - *ttl / MARGIN_TTL_DIVISOR));
-        if let GrantState::Stale(state) = std::mem::replace(&mut grant.standing, GrantState::Held) {
+        if let GrantState::Stale(state) = std::mem::replace(&mut grant.state, GrantState::Held) {
             emit(env, lease, LeaseNews::Taken { token: grant.token, state });
         }
     }
@@ -324,10 +355,11 @@ impl Leases {
                     .set(Timer::Ask(lease), Some(now + RETRY_DELAY.min(known.ttl / MARGIN_TTL_DIVISOR)));
             }
             (LeaseOperation::Write { .. }, result) => {
-                known.is_writing = false;
-                match known.next_write.take() {
-                    Some(state) => self.write(env, now, lease, state),
-                    None => emit(env, lease, LeaseNews::Written(result)),
+                match std::mem::replace(&mut known.write, WriteState::Idle) {
+                    WriteState::InFlight { next: Some(state) } => self.write(env, now, lease, state),
+                    WriteState::InFlight { next: None } | WriteState::Idle => {
+                        emit(env, lease, LeaseNews::Written(result));
+                    }
                 }
             }
             // The registry may have another leading server in a moment.
@@ -346,17 +378,19 @@ impl Leases {
         }
     }
 
-    /// The time of a grant is over, or that of its release.
+    /// Handles the expiry of a grant, or the timeout of its release.
     fn lose(&mut self, env: &mut Env, now: Instant, lease: u32) {
         let Some(known) = self.leases.get_mut(&lease) else { return };
         self.timers.set(Timer::Ask(lease), None);
         self.timers.set(Timer::Lost(lease), None);
+
         if known.is_ending {
             self.forget(lease);
             return emit(env, lease, LeaseNews::Ended);
         }
+
         let Some(grant) = &mut known.grant else { return };
-        match std::mem::replace(&mut grant.standing, GrantState::Lost) {
+        match std::mem::replace(&mut grant.state, GrantState::Lost) {
             // The server answers too slowly for this TTL.
             GrantState::Stale(_) => {
                 let take = known.take;
@@ -377,6 +411,6 @@ impl Leases {
     }
 }
 
-fn emit(env: &mut Env, lease: u32, news: LeaseNews) {
-    env.push(Output::Lease { lease, news });
+fn emit(env: &mut Env, lease: u32, update: LeaseNews) {
+    env.push(Output::Lease { lease, news: update });
 }

@@ -12,7 +12,7 @@ use meetpoint_proto::wire::{
 use meetpoint_proto::{Code, LeaseName};
 use web_time::Instant;
 
-use super::{Leases, RETRY_DELAY, Timer, emit};
+use super::{Leases, RETRY_DELAY, ServerSupport, Timer, emit};
 use crate::api::LeaseNews;
 use crate::env::Env;
 
@@ -35,7 +35,7 @@ pub(super) struct Decisions {
 impl Leases {
     /// Sends the waiting decisions, unless a request is open.
     pub(super) fn decide(&mut self, env: &mut Env) {
-        if self.server == Some(false) {
+        if self.server == ServerSupport::Unsupported {
             return self.refuse_decisions(env);
         }
         if self.decisions.open.is_some() || self.decisions.waiting.is_empty() {
@@ -58,7 +58,7 @@ impl Leases {
         let request = self.number(env);
         let message =
             LeaseRequest { request, name, ask: LeaseOperation::Decide { value, more: wanted, forget } };
-        if self.server == Some(true) {
+        if self.server == ServerSupport::Supported {
             env.send(ClientMessage::Lease(message.clone()));
         }
         self.decisions.open = Some((message, numbers));
