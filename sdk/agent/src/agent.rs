@@ -5,9 +5,14 @@
 //! [`crate::relay`] (relay allocations), [`crate::leases`], and one [`crate::path`] per peer. The
 //! submodules connect them:
 //!
-//! * `membership` applies the server's welcome message and gathers the node's candidates.
+//! * `messages` and `datagrams` route the server's messages and incoming datagrams.
+//! * `queries` gives the driver read-only access to the agent's state.
+//! * `membership` applies the server's welcome message.
+//! * `local_network` reacts to changes in the machine's addresses, routes and NAT mappings.
+//! * `candidates` gathers the addresses where peers may be able to reach the node.
 //! * `access` tracks each peer's permissions and how passes (JWTs) and rooms affect them.
 //! * `verification` checks the identity of peers without trusting the server.
+//! * `revocations` remembers the peers that have been removed from the cluster.
 //! * `sites` orders the STUN servers and relays by preference.
 //! * `peers` handles introductions (the server's instructions for reaching a peer) and the outputs
 //!   of the path state machines.
@@ -46,6 +51,7 @@ mod relay_quota;
 mod relays;
 mod rendezvous;
 mod requests;
+mod revocations;
 mod sites;
 mod stale_socket;
 mod verification;
@@ -70,13 +76,14 @@ use crate::path;
 use crate::relay::{RelaySet, Survey};
 use crate::requests::Requests;
 use crate::rooms::Rooms;
-use candidates::ReportedCandidates;
+use candidates::Candidates;
 use capacity::Tickets;
 use offers::Offers;
 use peers::Peer;
 use power::PowerState;
 use rendezvous::Rendezvous;
 pub use rendezvous::Serving;
+use revocations::Revocations;
 use sites::{RelayList, Sites};
 use stale_socket::StaleSocket;
 
@@ -86,7 +93,7 @@ enum Timer {
     Control,
     Nat,
     Path(NodeId),
-    /// Extra sockets that nothing needs are closed.
+    /// Closes the extra sockets that are no longer needed.
     Sockets,
     Request(u32),
     RequestQueue,
@@ -113,7 +120,8 @@ pub struct Agent {
     network: Network,
     /// The machine's addresses on tunnels.
     tunnels: Vec<IpAddr>,
-    /// The membership of the newest welcome; kept while the connection is lost, since tickets and paths go on.
+    /// The membership from the latest welcome. It is kept while the node is disconnected, because
+    /// tickets and paths remain valid.
     membership: Option<WelcomeInfo>,
     sites: Sites,
     nat: Nat,
@@ -124,14 +132,14 @@ pub struct Agent {
     survey: Survey,
     stale_socket: Box<StaleSocket>,
     /// The candidates that were last sent to the server.
-    reported_candidates: Option<ReportedCandidates>,
+    reported_candidates: Option<Candidates>,
     /// The application's latest report on its cluster layer, if it has one.
     member_report: Option<MemberReport>,
     offers: Offers,
     requests: Requests,
     leases: Leases,
     rooms: Rooms,
-    /// The node has seen rules or a permit. Until then every peer may do everything.
+    /// Whether the node has seen access rules or a permit. Until then, peers are unrestricted.
     uses_permits: bool,
     /// Peers that the server has announced.
     present: BTreeSet<NodeId>,
@@ -146,15 +154,13 @@ pub struct Agent {
     budget: path::Budget,
     /// Peers whose path was lost while the application used it.
     repairs: BTreeMap<NodeId, Backoff>,
-    /// Peers that have connections but no path, as reported by the shell.
+    /// Peers that have connections but no path, as reported by the driver.
     stranded: BTreeSet<NodeId>,
     /// The address that the machine sends to the server from.
     source: Option<IpAddr>,
-    /// Removed peers, and when the last certificate of each ends, in seconds since 1970.
-    revoked: BTreeMap<NodeId, u64>,
-    revoked_by_expiry: BTreeSet<(u64, NodeId)>,
+    revocations: Revocations,
     rendezvous: Rendezvous,
-    /// How long a detour has to be quicker before it is taken. `None`: detours are off.
+    /// How long a detour must be faster before it is used. `None` disables detours.
     detours: Option<Duration>,
     /// The driver's implementation of data channels, if it has one.
     data_channel_end: Option<DataChannelEnd>,
@@ -169,23 +175,26 @@ impl std::fmt::Debug for Agent {
 }
 
 impl Agent {
-    /// An agent that wants to join: its first output asks for the control connection. `seed` is
-    /// the source of all its nonces and jitter, and must be unpredictable.
+    /// Creates an agent, whose first output opens the control connection. `seed` is the source of
+    /// all its nonces and jitter, and must be unpredictable.
     #[must_use]
     pub fn new(config: Config, seed: [u8; 32]) -> Self {
         Self::with_servers(config, vec![ServerRank::default()], seed)
     }
 
-    /// An agent with several servers of the cluster to choose from; one, if none is given.
+    /// Creates an agent that chooses between several servers of the cluster. An empty list counts
+    /// as one server.
     #[must_use]
     pub fn with_servers(mut config: Config, mut servers: Vec<ServerRank>, seed: [u8; 32]) -> Self {
         if servers.is_empty() {
             servers.push(ServerRank::default());
         }
+
         config.version = printable(&config.version);
         let id = NodeId::from(&config.key);
         let mut env = Env::new(config, seed);
         let control = Control::new(&mut env, servers);
+
         Self {
             env,
             id,
@@ -216,8 +225,7 @@ impl Agent {
             repairs: BTreeMap::new(),
             stranded: BTreeSet::new(),
             source: None,
-            revoked: BTreeMap::new(),
-            revoked_by_expiry: BTreeSet::new(),
+            revocations: Revocations::default(),
             rendezvous: Rendezvous::default(),
             detours: None,
             data_channel_end: None,
@@ -261,13 +269,20 @@ impl Agent {
         self.control.cancel_early_join();
     }
 
-    /// Takes an input; then poll the outputs.
+    /// Handles an input. Call [`Agent::poll_output`] afterwards.
     pub fn handle(&mut self, now: Instant, input: Input<'_>) {
         if self.control.has_ended() {
             return;
         }
+
         self.control.start_clock(now);
         self.detect_overload(now);
+
+        self.dispatch(now, input);
+        self.settle(now);
+    }
+
+    fn dispatch(&mut self, now: Instant, input: Input<'_>) {
         match input {
             Input::Interfaces { list, port_v4, port_v6 } => {
                 self.on_interfaces(now, Network::new(list, port_v4, port_v6));
@@ -296,7 +311,7 @@ impl Agent {
             Input::ControlMessage(message) => {
                 self.control(now, |control, env| control.handle_message(env, now, message));
             }
-            Input::Datagram { socket, source, payload } => self.datagram(now, socket, source, payload),
+            Input::Datagram { socket, source, payload } => self.on_datagram(now, socket, source, payload),
             Input::Stream { stream, open } => self.on_stream_changed(now, stream, open),
             Input::DataChannel { peer, id, event } => {
                 self.feed_path(now, peer, path::Input::DataChannel { id, event });
@@ -337,10 +352,10 @@ impl Agent {
                 self.control(now, |control, env| control.leave(env, now));
             }
         }
-        self.settle(now);
     }
 
-    /// Handles expired timers. Call it when the time from [`Agent::poll_timeout`] has come; early or late is harmless.
+    /// Handles expired timers. Call this at the time returned by [`Agent::poll_timeout`]. Calling
+    /// it earlier or later is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.detect_overload(now);
 
@@ -370,18 +385,18 @@ impl Agent {
         }
     }
 
-    /// When [`Agent::handle_timeout`] is next due.
+    /// Returns when [`Agent::handle_timeout`] is next due.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.timers.next()
     }
 
-    /// The next output, oldest first.
+    /// Returns the oldest pending output.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.env.pop()
     }
 
-    /// Updates the timers.
+    /// Lets the components react to each other's changes, and then updates the timers.
     fn settle(&mut self, now: Instant) {
         if self.tickets.has_active() {
             self.nat.query_new_flow(&mut self.env, now);
@@ -389,14 +404,17 @@ impl Agent {
         self.nat.review_assumption(&mut self.env, &self.network, now);
         self.drain_nat(now);
         self.survey_relays(now);
+
         if self.control.has_ended() {
             self.timers = Timers::new();
             return;
         }
+
         self.send_queued_requests(now);
         self.review_power(now);
         self.review_socket(now);
         self.review_urgency(now);
+
         self.timers.set(Timer::Control, self.control.poll_timeout());
         self.timers.set(Timer::Nat, self.nat.poll_timeout());
         self.timers.set(Timer::Relay, self.relays.poll_timeout(now));
@@ -418,12 +436,13 @@ impl Agent {
             Step::Resumed(resumption) => self.on_resumed(now, *resumption),
             Step::PassFailed => self.rooms.pass_settled(&mut self.env),
             Step::Lost => self.on_session_ended(now),
-            Step::Deliver(message) => self.deliver(now, *message),
+            Step::Deliver(message) => self.on_server_message(now, *message),
         }
     }
 }
 
-/// The server refuses a version that is long or has control characters.
+/// Sanitizes a version, because the server rejects one that is too long or contains control
+/// characters.
 fn printable(version: &str) -> String {
     version.chars().filter(char::is_ascii_graphic).take(MAX_TEXT_LEN).collect()
 }

@@ -1,4 +1,17 @@
 //! Gathers the node's candidates: the addresses where peers may be able to reach it.
+//!
+//! | Kind | Source | Gathered by |
+//! |---|---|---|
+//! | host | the machine's interfaces | [`Agent::host_candidates`] |
+//! | mapped | a port that the router forwards | [`Agent::mapped_candidates`] |
+//! | relayed | allocations on relays | [`crate::relay::RelaySet::candidates`] |
+//!
+//! The node does not report server-reflexive candidates. The server adds the addresses that it has
+//! observed itself.
+//!
+//! To add a source, include its addresses in the list of their kind, and call
+//! [`Agent::send_candidates`] whenever they change. Introductions through a peer use a separate,
+//! shorter list (`half_candidates` in `rendezvous`).
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -7,8 +20,13 @@ use meetpoint_proto::wire::ClientMessage;
 
 use super::Agent;
 
-/// The host, relayed and port-mapped candidates that were last sent to the server, in that order.
-pub(super) type ReportedCandidates = [Vec<SocketAddr>; 3];
+/// The candidates that the node reports to the server, by kind.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Candidates {
+    host: Vec<SocketAddr>,
+    relay: Vec<SocketAddr>,
+    mapped: Vec<SocketAddr>,
+}
 
 impl Agent {
     /// Sends this node's candidates to the server if they have changed.
@@ -18,17 +36,22 @@ impl Agent {
         }
         let Some(reach) = self.network.reach() else { return };
 
-        let mapped = if reach.private_only {
-            Vec::new()
-        } else {
-            self.nat.forwarded().chain(self.nat.moved_mapping()).collect()
+        let candidates = Candidates {
+            host: self.host_candidates(),
+            relay: self.relays.candidates(),
+            mapped: if reach.private_only { Vec::new() } else { self.mapped_candidates() },
         };
-        let candidates = [self.host_candidates(), self.relays.candidates(), mapped];
         if self.reported_candidates.as_ref() != Some(&candidates) {
-            let [host, relay, mapped] = candidates.clone();
+            let Candidates { host, relay, mapped } = candidates.clone();
             self.env.send(ClientMessage::Candidates { host, relay, mapped });
             self.reported_candidates = Some(candidates);
         }
+    }
+
+    /// Returns the external addresses that may lead to the main socket, other than the observed
+    /// one.
+    fn mapped_candidates(&self) -> Vec<SocketAddr> {
+        self.nat.forwarded().chain(self.nat.moved_mapping()).collect()
     }
 
     /// Returns the local addresses to advertise to peers.

@@ -81,7 +81,7 @@ impl Agent {
         }
     }
 
-    /// Acts on the outputs of the NAT machine.
+    /// Handles the pending events of the NAT state machine.
     pub(super) fn drain_nat(&mut self, now: Instant) {
         while let Some(event) = self.nat.poll_event() {
             match event {

@@ -1,9 +1,8 @@
-//! Updates the rest of the agent when the session, the cluster or the local network changes.
+//! Updates the rest of the agent when the session or the cluster changes.
 //!
 //! A cluster operates as either PUBLIC or PRIVATE at any given time; this is its *effective
 //! network*. After joining, the agent uses the effective network to decide whether to start
-//! components such as NAT discovery and relaying. The agent also keeps the server informed of the
-//! node's candidates: the addresses where peers may be able to reach it.
+//! components such as NAT discovery and relaying.
 
 use meetpoint_proto::wire::{ClientMessage, IGNORES_NEW_TYPES, Refusal, Renewal, Resumption, StunAccess};
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, addr};

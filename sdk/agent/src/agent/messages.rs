@@ -1,26 +1,28 @@
 //! Routes the server's messages to the components that handle them.
 
 use meetpoint_proto::wire::{PeerInfo, RoomUpdate, ServerMessage};
-use meetpoint_proto::{NodeName, addr};
+use meetpoint_proto::{NodeId, NodeName, addr};
 use web_time::Instant;
 
 use super::Agent;
 use crate::api::Event;
 use crate::path;
 
-/// Announced peers whose arrival is noticed, unless `max_peers` is higher.
+/// The number of announced peers whose arrival is tracked, unless `max_peers` is higher.
 const MAX_PRESENT_PEERS: usize = 1_024;
 
 impl Agent {
-    pub(super) fn deliver(&mut self, now: Instant, message: ServerMessage) {
+    /// Handles a message that the control state machine has passed on.
+    pub(super) fn on_server_message(&mut self, now: Instant, message: ServerMessage) {
         self.power_message(now, &message);
+
         match message {
             ServerMessage::Classified { class, evidence, observed, relayed } => {
                 self.rendezvous.classified(class, evidence, observed);
                 self.env.event(Event::Classified { class, evidence, observed, relayed });
             }
             ServerMessage::Cluster { effective, stun } => self.on_cluster_changed(now, effective, stun),
-            // The shell keeps the list of servers.
+            // The driver maintains the list of servers.
             ServerMessage::Seeds { .. } => {}
             ServerMessage::Witness { to, nonce }
                 if addr::is_public(to.ip()) && self.network.may_probe(to) =>
@@ -30,20 +32,10 @@ impl Agent {
             }
             ServerMessage::Peers { peers } => {
                 for peer in peers {
-                    self.peer(now, peer);
+                    self.on_peer_listed(now, peer);
                 }
             }
-            ServerMessage::PeerLeft { id, silent } => {
-                self.present.remove(&id);
-                self.listed_until.remove(&id);
-                if let Some(peer) = self.peers.get_mut(&id) {
-                    peer.is_present = false;
-                }
-                self.env.event(Event::PeerLeft { id, silent });
-                if silent {
-                    self.repeat_requests_for(now, id);
-                }
-            }
+            ServerMessage::PeerLeft { id, silent } => self.on_peer_left(now, id, silent),
             ServerMessage::Revoked(revocation) => self.on_peer_revoked(now, &revocation),
             ServerMessage::Wanted => self.relays.home.wanted(now, &mut self.env),
             ServerMessage::Introduction(introduction) => self.on_introduction(now, *introduction),
@@ -85,22 +77,37 @@ impl Agent {
     }
 
     /// Passes a peer on to the application, unless it is not trusted or has an invalid name.
-    fn peer(&mut self, now: Instant, peer: PeerInfo) {
+    fn on_peer_listed(&mut self, now: Instant, peer: PeerInfo) {
         let Some(peer) = self.verified_entry(now, peer) else { return };
         let Ok(name) = peer.name.parse::<NodeName>() else {
             self.env.counters.control_refused += 1;
             return;
         };
+
         if peer.id != self.id {
             if self.present.len() < MAX_PRESENT_PEERS.max(self.env.max_peers) && self.present.insert(peer.id)
             {
                 self.requests.arrived(now, &peer.id, &name);
             }
+
             self.rendezvous.peer_classified(peer.id, peer.class);
             if let Some(known) = self.peers.get_mut(&peer.id) {
                 known.is_present = peer.name == known.name.as_str();
             }
             self.env.event(Event::Peer(peer));
+        }
+    }
+
+    fn on_peer_left(&mut self, now: Instant, id: NodeId, silent: bool) {
+        self.present.remove(&id);
+        self.listed_until.remove(&id);
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.is_present = false;
+        }
+
+        self.env.event(Event::PeerLeft { id, silent });
+        if silent {
+            self.repeat_requests_for(now, id);
         }
     }
 }

@@ -33,9 +33,6 @@ use crate::requests::Purpose;
 use crate::small::SmallSet;
 use crate::stun::{Datagram, Key};
 
-/// The number of revocations above which expired ones are removed. If `max_peers` more are still
-/// in effect, the one that expires first is evicted.
-const MAX_REVOKED_PEERS: usize = 1_024;
 /// The delay before retrying a request that failed because the peer's certificate was expired or
 /// not yet valid. The delay gives both nodes time to obtain new certificates.
 const CERTIFICATE_RETRY_DELAY_MS: u64 = 1_000;
@@ -147,7 +144,7 @@ impl Agent {
         if certificate.node == self.id {
             return Err(Refusal::new(Code::SelfConnect));
         }
-        if self.is_revoked(&certificate.node, certificate.not_after_unix_s) {
+        if self.revocations.covers(&certificate.node, certificate.not_after_unix_s) {
             return Err(bad_certificate(&"the peer was removed from the cluster"));
         }
 
@@ -557,35 +554,15 @@ impl Agent {
         };
 
         let now_unix_s = membership.clock.unix_s(now);
-        let revoked_until = self.revoked.entry(peer).or_default();
-        self.revoked_by_expiry.remove(&(*revoked_until, peer));
-        self.revoked_by_expiry.insert((until_unix_s.max(*revoked_until), peer));
-        if until_unix_s > *revoked_until {
-            *revoked_until = until_unix_s;
+        if self.revocations.insert(peer, until_unix_s) {
             self.env.event(Event::PeerRemoved(peer));
         }
-
-        while self.revoked.len() > MAX_REVOKED_PEERS
-            && let Some(&(expiry, first_to_expire)) = self.revoked_by_expiry.first()
-            && (expiry < now_unix_s || self.revoked.len() - MAX_REVOKED_PEERS > self.env.max_peers)
-        {
-            self.revoked_by_expiry.pop_first();
-            self.revoked.remove(&first_to_expire);
-        }
+        self.revocations.evict(now_unix_s, self.env.max_peers);
 
         // A peer with a newer certificate has rejoined since the revocation and keeps its path.
         if self.peers.get(&peer).is_some_and(|peer| peer.member_until_unix_s <= until_unix_s) {
             self.feed_path(now, peer, Input::Revoked);
             self.release(now, peer);
         }
-    }
-
-    /// Returns whether a peer's certificate with this expiry has been revoked.
-    ///
-    /// A revocation records the expiry time of the last certificate issued before the peer was
-    /// removed, and covers every certificate that expires by then. A later expiry means the peer
-    /// has since rejoined.
-    fn is_revoked(&self, peer: &NodeId, not_after_unix_s: u64) -> bool {
-        self.revoked.get(peer).is_some_and(|until_unix_s| not_after_unix_s <= *until_unix_s)
     }
 }

@@ -141,7 +141,7 @@ impl Agent {
         Some(Serving {
             cluster: self.env.config.cluster.clone(),
             cluster_key: membership.cluster_key,
-            revoked: self.revoked.iter().map(|(node, until_unix_s)| (*node, *until_unix_s)).collect(),
+            revoked: self.revocations.to_vec(),
             now_unix_ms: membership.clock.unix_ms(now),
         })
     }
