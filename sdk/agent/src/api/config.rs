@@ -20,21 +20,23 @@ pub struct Config {
     pub name: NodeName,
     /// The join token, if the node joins with one.
     pub token: Option<JoinToken>,
-    /// The cluster secrets to join with, the newest first; at most [`meetpoint_proto::wire::MAX_SECRETS`] are used.
+    /// The cluster secrets to join with, newest first. At most
+    /// [`meetpoint_proto::wire::MAX_SECRETS`] are used.
     pub secrets: Vec<ClusterSecret>,
     /// The certificate that admits the node at servers that are not the cluster's home.
     pub membership: Option<MembershipCertificate>,
-    /// The node's description of itself; refused by the server if it is not within its bounds.
+    /// The node's description of itself. The server rejects it if it exceeds the limits.
     pub profile: Profile,
     /// The network type that the user declares.
     pub declared: Option<NetworkType>,
     /// The node's address, if the user gave it.
     pub node_addr: Option<SocketAddr>,
-    /// The cluster type that the user insists on. With `Private` nothing leaves the private network.
+    /// The cluster type that the user requires. With `Private`, no traffic leaves the private
+    /// network.
     pub expect: Option<ClusterNetwork>,
-    /// The key lives only as long as the process.
+    /// Whether the key lives only as long as the process.
     pub ephemeral: bool,
-    /// The node takes another name if the operator has given it one.
+    /// Whether the node accepts another name that the operator has assigned to it.
     pub renamable: bool,
     /// Software version, for the registry.
     pub version: String,
@@ -49,7 +51,7 @@ pub struct BackoffConfig {
     pub base: Duration,
     /// Longest delay.
     pub max: Duration,
-    /// How long the node tries to reach a server before it ends. `None`: for ever.
+    /// How long the node tries to reach a server before it stops. `None` means forever.
     pub give_up_after: Option<Duration>,
 }
 

@@ -9,7 +9,8 @@ use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, Evidence, NatBehavior, N
 /// An event for the application.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// The node is a member and present. Its view of the peers starts anew: the present peers follow as [`Event::Peer`].
+    /// The node has joined and is online. Its list of peers is reset, and the online peers follow
+    /// as [`Event::Peer`].
     Joined {
         /// The cluster's effective network.
         effective: EffectiveNetwork,
@@ -29,21 +30,21 @@ pub enum Event {
         /// Whether the node can be reached only through a relay.
         relayed: bool,
     },
-    /// The cluster's effective network type has changed. The server checks the node again; a node that breaks the rules has one
-    /// minute to meet them.
+    /// The cluster's effective network type has changed. The server checks the node again; a node
+    /// that breaks the rules has one minute to meet them.
     ClusterChanged {
         /// The new effective network.
         effective: EffectiveNetwork,
     },
-    /// The node found out what NAT it sits behind.
+    /// The node has determined the behavior of its NAT.
     Behavior(NatBehavior),
-    /// A peer came or changed.
+    /// A peer has come online or changed.
     Peer(PeerInfo),
-    /// A peer went away.
+    /// A peer has gone offline.
     PeerLeft {
         /// The peer.
         id: NodeId,
-        /// The peer has only fallen silent: it may be asleep, or without a network.
+        /// Whether the peer has only stopped responding. It may be asleep, or have no network.
         silent: bool,
     },
     /// An operator has removed a peer from the cluster.
@@ -59,7 +60,8 @@ pub enum Event {
     },
     /// The pass of a verified peer has expired. Its path is closed next.
     PeerExpired(NodeId),
-    /// The control connection is lost, or there was none; the agent tries again by itself, maybe elsewhere.
+    /// The control connection has closed or failed to open. The agent retries automatically,
+    /// possibly with another server.
     Disconnected {
         /// The server's refusal, if it sent one.
         refusal: Option<Refusal>,

@@ -16,18 +16,19 @@ use crate::data_channel::{DataChannelEvent, DataChannelId};
 /// An input to [`Agent::handle`](crate::Agent::handle).
 #[derive(Debug)]
 pub enum Input<'a> {
-    /// The machine's addresses, and the ports of the main socket by family. At start and whenever they change.
+    /// The machine's addresses, and the main socket's port for each address family. Send this at
+    /// startup and whenever they change.
     Interfaces {
-        /// All addresses, loopback included. The ones that other machines can most likely reach come first, because not all are
-        /// offered.
+        /// All addresses, including loopback. Only some are advertised, so list those first that
+        /// other machines are most likely to reach.
         list: Vec<Interface>,
         /// The main socket's IPv4 port, if it has one.
         port_v4: Option<u16>,
         /// The main socket's IPv6 port, if it has one.
         port_v6: Option<u16>,
     },
-    /// The addresses that the router has mapped to the main socket, as [`Output::MapPort`] asked; empty if it has
-    /// mapped nothing, or no longer does.
+    /// The addresses that the router has mapped to the main socket after [`Output::MapPort`]. The
+    /// list is empty if there is no mapping.
     Mapped {
         /// Public addresses.
         addrs: Vec<SocketAddr>,
@@ -36,42 +37,45 @@ pub enum Input<'a> {
     Route {
         /// The number from [`Output::TraceRoute`].
         number: u32,
-        /// The address that answered to a time to live of 1, 2 and so on: a router, or at last the server itself. `None`: no
-        /// answer.
+        /// The address that responded to a time to live of 1, 2 and so on: a router, or finally the
+        /// server itself. `None` means that there was no response.
         hops: Vec<Option<IpAddr>>,
     },
-    /// The machine's route to the server has changed: its source address, or the router on it. Told
-    /// after [`Input::Interfaces`], if they have changed too.
+    /// The source address or the router on the route to the server has changed. If the interfaces
+    /// have changed too, send [`Input::Interfaces`] first.
     Rerouted {
-        /// The address from which the machine would send to the server now; `None` if it can't.
+        /// The address from which the machine would now send to the server, or `None` if there is
+        /// no route.
         source: Option<IpAddr>,
     },
-    /// This machine's wall clock has jumped against its monotonic clock: it was set, or the machine has slept. The server's time is
-    /// asked for, and connection and paths are checked.
+    /// The wall clock has jumped relative to the monotonic clock, because it was set or the machine
+    /// has slept. The agent requests the server's time, and checks the connection and all paths.
     ClockSet,
-    /// The control connection that [`Output::OpenControl`] asked for is open.
+    /// The control connection requested by [`Output::OpenControl`] is open.
     ControlOpened {
         /// This node's end: the source address it uses towards the server.
         local: SocketAddr,
-        /// The server's end; at [`UNKNOWN_SERVER_IP`] if only a proxy knows it.
+        /// The server's end. Its IP address is [`UNKNOWN_SERVER_IP`] if only a proxy knows it.
         remote: SocketAddr,
     },
-    /// The control connection could not be opened, or it ended. Never for a connection that [`Output::OpenControl`] or
-    /// [`Output::CloseControl`] has replaced or closed since.
+    /// The control connection has closed or failed to open. Do not send this for a connection that
+    /// [`Output::OpenControl`] has replaced or [`Output::CloseControl`] has closed.
     ControlClosed,
-    /// The control connection did not open: something else has answered in the server's place, as a captive portal does.
+    /// The control connection did not open, because something else responded in place of the
+    /// server, such as a captive portal.
     ControlIntercepted,
     /// The control connection did not open, because the server is overloaded.
     ControlShed,
-    /// There is one more server of the cluster, or the rank of one has changed. While the node is no member it tries a new one at
-    /// once.
+    /// A server of the cluster has been discovered, or its rank has changed. A node that has not
+    /// joined tries a new server immediately.
     Server {
         /// The server's number. A new server gets the next number, or that of a withdrawn server.
         server: usize,
-        /// The server's priority and weight. `None`: it was withdrawn, and the node does not go there any more.
+        /// The server's priority and weight, or `None` if it was withdrawn and should no longer be
+        /// used.
         rank: Option<ServerRank>,
     },
-    /// Whether a server would take a control connection, as [`Output::TryServer`] asked.
+    /// The result of [`Output::TryServer`].
     ServerTried {
         /// The server's number.
         server: usize,
@@ -80,8 +84,8 @@ pub enum Input<'a> {
     },
     /// A message of the server.
     ControlMessage(ServerMessage),
-    /// A STUN-shaped datagram arrived ([`meetpoint_proto::stun::is_stun`]), or ChannelData of a relay that carries
-    /// one, header and all.
+    /// A datagram has arrived that looks like STUN ([`meetpoint_proto::stun::is_stun`]), or a
+    /// relay's ChannelData that contains one. ChannelData includes its header.
     Datagram {
         /// The socket that it arrived on.
         socket: Socket,
@@ -90,7 +94,7 @@ pub enum Input<'a> {
         /// The datagram's content.
         payload: &'a [u8],
     },
-    /// The stream that [`Output::OpenStream`] asked for is open; or it could not be opened, or has ended.
+    /// The stream requested by [`Output::OpenStream`] has opened, failed to open or closed.
     Stream {
         /// The stream.
         stream: StreamId,
@@ -106,12 +110,12 @@ pub enum Input<'a> {
         /// The change.
         event: DataChannelEvent,
     },
-    /// The probe socket that [`Output::OpenProbe`] asked for is there, or could not be made.
+    /// The result of [`Output::OpenProbe`].
     ProbeOpened {
-        /// The port it has on this machine, if it is there.
+        /// The socket's local port, or `None` if it could not be opened.
         port: Option<u16>,
     },
-    /// The first `count` of the sockets that [`Output::OpenSockets`] asked for are open.
+    /// The first `count` of the sockets requested by [`Output::OpenSockets`] are open.
     SocketsOpened {
         /// The number of the first socket.
         first: u16,
@@ -133,13 +137,13 @@ pub enum Input<'a> {
         /// The number from [`Input::Connect`].
         request: u32,
     },
-    /// Data goes to this peer or comes from it, and not just QUIC's own keepalives: its path is checked more often
-    /// for some seconds. Told again while it lasts.
+    /// Data other than QUIC's keepalives is flowing to or from this peer, so its path is checked
+    /// more often for a few seconds. Repeat this input while the data flows.
     Busy {
         /// The peer.
         peer: NodeId,
     },
-    /// Data goes to this peer, and for longer than its answers take nothing has come back.
+    /// Data is being sent to this peer, and its responses are overdue.
     Unheard {
         /// The peer.
         peer: NodeId,
@@ -149,7 +153,8 @@ pub enum Input<'a> {
         /// The peer.
         peer: NodeId,
     },
-    /// Packets of full size go to this peer: the agent finds out whether the path passes them.
+    /// Full-size packets are being sent to this peer, so the agent tests whether the path can carry
+    /// them.
     ProbeSize {
         /// The peer.
         peer: NodeId,
@@ -163,7 +168,8 @@ pub enum Input<'a> {
         /// Whether a connection is waiting.
         is_stranded: bool,
     },
-    /// Data to this peer is lost: the agent takes another path, if this one is at fault.
+    /// Data to this peer is being lost. The agent switches to another path if the current one is at
+    /// fault.
     DataLost {
         /// The peer.
         peer: NodeId,
@@ -172,35 +178,39 @@ pub enum Input<'a> {
     },
     /// These addresses of the next [`Input::Interfaces`] belong to tunnels, such as a VPN's.
     Tunnels(Vec<IpAddr>),
-    /// The last connection to this peer is closed: its path is given up (and [`Output::Path`] says so).
+    /// The last connection to this peer has closed. The agent releases its path, and confirms this
+    /// with [`Output::Path`].
     Release {
         /// The peer.
         peer: NodeId,
     },
-    /// The connection that [`Output::OpenIntroducer`] asked for is open; or it could not be opened, or has ended.
+    /// The connection requested by [`Output::OpenIntroducer`] has opened, failed to open or closed.
     Introducer {
         /// The introducer.
         peer: NodeId,
         /// Whether it is open.
         open: bool,
     },
-    /// A peer that may introduce this node said something.
+    /// A message has arrived from a peer that may introduce this node.
     FromIntroducer {
         /// The peer.
         peer: NodeId,
         /// The message.
         message: IntroducerMessage,
     },
-    /// The cluster secrets to join by from now on, the newest first. The present session stays.
+    /// The cluster secrets for future joins, newest first. The current session is not affected.
     Secrets(Vec<ClusterSecret>),
-    /// Forget the node's cluster, which is gone, and accept the next one of the same name. Has no effect while the node is
-    /// connected to a server.
+    /// Forget the node's cluster, which is gone, and accept the next one of the same name. Has no
+    /// effect while the node is connected to a server.
     ForgetCluster,
-    /// Work waits for the server. If the server is silent, the node goes to another one before the idle timeout.
+    /// The application is waiting for the server. If the server is silent, the node switches to
+    /// another one before the idle timeout.
     ProbeServer,
-    /// This node's report on the members of the application's cluster layer. It is sent to the server now and after each join.
+    /// This node's report on the members of the application's cluster layer. It is sent to the
+    /// server now and after each join.
     Members(MemberReport),
-    /// The application's offers to other nodes. The server is told of changes, once a second at most, and after each join.
+    /// The application's offers to other nodes. They are sent to the server after each join, and at
+    /// most once a second when they change.
     Offers(Vec<Offer>),
     /// A request of the application about a lease.
     Lease {
@@ -209,10 +219,11 @@ pub enum Input<'a> {
         /// The request.
         wish: LeaseWish,
     },
-    /// Paths may lead through other peers, once such a detour has been quicker for so long; `None`, as at the start: they may
-    /// not.
+    /// Allows detours through other peers, once a detour has been faster for this long. `None`, the
+    /// default, disables them.
     Detours(Option<Duration>),
-    /// The first pass, before the control connection opens, or the answer to [`Output::FetchPass`]. `None`: the backend has failed.
+    /// The first pass (JWT), before the control connection opens, or the result of
+    /// [`Output::FetchPass`]. `None` means that the backend has failed.
     Pass(Option<Pass>),
     /// Enter a room, now and after each join.
     EnterRoom {
@@ -229,7 +240,8 @@ pub enum Input<'a> {
     Leave,
 }
 
-/// Stands for the address of a server whose name only a proxy can resolve: the dummy address of RFC 7600.
+/// The placeholder for the address of a server whose name only a proxy can resolve. This is the
+/// dummy address of RFC 7600.
 pub const UNKNOWN_SERVER_IP: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 0, 8));
 
 /// One address of the machine.

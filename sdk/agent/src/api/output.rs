@@ -15,17 +15,19 @@ use super::{
 };
 use crate::data_channel::{DataChannelCommand, DataChannelId};
 
-/// An action that the shell has to carry out.
+/// An action that the driver must perform.
 #[derive(Debug)]
 pub enum Output {
     /// Count and log that the node has reached a limit.
     LimitReached(Limit),
-    /// Open the control connection to a rendezvous (closing any former one).
+    /// Open the control connection to a server, and close any previous one.
     OpenControl {
-        /// The server's number, in the order of [`Agent::with_servers`](crate::Agent::with_servers) and then of [`Input::Server`].
+        /// The server's number, in the order of [`Agent::with_servers`](crate::Agent::with_servers)
+        /// and then of [`Input::Server`].
         server: usize,
     },
-    /// See whether this server would open a control connection, without keeping it; the present one stays.
+    /// Test whether this server accepts a control connection, and respond with
+    /// [`Input::ServerTried`]. The current connection stays open.
     TryServer {
         /// The server's number.
         server: usize,
@@ -42,11 +44,11 @@ pub enum Output {
         to: SocketAddr,
         /// The datagram's content.
         payload: Vec<u8>,
-        /// The time to live of a datagram that opens this node's NAT and must not reach the peer's. If the system can't set it for
-        /// a single datagram, the datagram must not be sent.
+        /// The time to live of a datagram that opens this node's NAT and must not reach the peer's.
+        /// If the system can't set it for a single datagram, the datagram must not be sent.
         ttl: Option<u8>,
     },
-    /// Open `count` sockets on fresh ports, numbered in a row; numbers wrap.
+    /// Open `count` sockets on fresh ports. Their numbers are consecutive, and wrap around.
     OpenSockets {
         /// The number of the first socket.
         first: u16,
@@ -55,21 +57,23 @@ pub enum Output {
         /// IPv6, else IPv4.
         ipv6: bool,
     },
-    /// Close all that [`Output::OpenSockets`] ever opened but these.
+    /// Close all sockets that [`Output::OpenSockets`] has opened, except these.
     CloseSockets {
         /// The numbers of the sockets that stay open.
         keep: Vec<u16>,
     },
-    /// Start or stop asking the router for a port mapping to the main socket; on stop, release an existing one. The shell asks for
-    /// none before the first such output. Sent on each change.
+    /// Start or stop requesting a port mapping for the main socket from the router. Stopping
+    /// releases an existing mapping. The driver requests none before the first such output, which
+    /// is emitted on each change.
     MapPort {
         /// Whether a port mapping would be of use.
         wanted: bool,
     },
-    /// Find the first routers on the route to the server: send this datagram from fresh sockets with a time to live of 1, 2 and so
-    /// on, until [`ends_route`](crate::ends_route) is true of the address that answers (RFC 792: time exceeded), and report the
-    /// hops by [`Input::Route`]. Nothing waits for the result; if the system does not tell the sender of such answers, ignore this
-    /// output.
+    /// Find the first routers on the route to the server. Send this datagram from fresh sockets
+    /// with a time to live of 1, 2 and so on, until [`ends_route`](crate::ends_route) is true for
+    /// the address that responds (RFC 792: time exceeded). Report the hops with [`Input::Route`].
+    /// Nothing waits for the result, so ignore this output if the system does not report the sender
+    /// of such responses.
     TraceRoute {
         /// The number to return in [`Input::Route`].
         number: u32,
@@ -80,14 +84,15 @@ pub enum Output {
         /// The longest time to live.
         most: u8,
     },
-    /// Make the probe socket, on a fresh port of this family.
+    /// Open the probe socket on a fresh port of this address family.
     OpenProbe {
         /// IPv6, else IPv4.
         ipv6: bool,
     },
     /// Drop the probe socket.
     CloseProbe,
-    /// Make the survey socket, on a fresh port of this family. Datagrams for it follow at once.
+    /// Open the survey socket on a fresh port of this address family. Datagrams for it follow
+    /// immediately.
     OpenSurvey {
         /// IPv6, else IPv4.
         ipv6: bool,
@@ -124,8 +129,8 @@ pub enum Output {
         /// The action.
         command: DataChannelCommand,
     },
-    /// Data on this pair goes in this channel from now on; `None`: the pair is gone. [`Output::Path`] and [`Output::Hear`]
-    /// follow the channel that their pair needs.
+    /// Send the data for this pair on this channel from now on. `None` means that the pair is gone.
+    /// This output precedes any [`Output::Path`] or [`Output::Hear`] that needs the channel.
     Channel {
         /// A pair through an allocation.
         pair: CandidatePair,
@@ -150,27 +155,28 @@ pub enum Output {
         /// The limit that was exceeded.
         limit: RelayLimit,
     },
-    /// Authorise this peer's key for incoming connections and, from now on, send its data by
-    /// this path; accept its data from there too. Told again when the path moves, and when its
-    /// round trip has changed by more than a fifth: only another `pair` is another path.
+    /// Authorize this peer's key for incoming connections, and send and accept its data on this
+    /// path. This is emitted again when the path moves, and when its round-trip time has changed by
+    /// more than a fifth. The path has only moved if `pair` differs.
     Path {
         /// The peer.
         peer: NodeId,
-        /// The path; `None`: there is none any more, drop the authorisation too.
+        /// The path. `None` means that there is no longer one, which also revokes the
+        /// authorization.
         path: Option<Path>,
     },
-    /// Authorise this peer's key for incoming connections and accept its data on this pair
-    /// too: a check under a ticket of both came from there. The two sides may select different
-    /// pairs, at different moments. Nothing is sent there because of this alone; it
-    /// ends with [`Output::Path`] without a path.
+    /// Authorize this peer's key for incoming connections, and also accept its data on this pair,
+    /// where a check with a shared ticket has arrived. The two sides may select different pairs, at
+    /// different times. This output alone does not allow sending on the pair. It applies until an
+    /// [`Output::Path`] without a path.
     Hear {
         /// The peer.
         peer: NodeId,
         /// The pair that the check came on.
         pair: CandidatePair,
     },
-    /// Open a connection to a peer that may introduce this node to others, on the path that there is
-    /// ([`meetpoint_proto::meet`]); answer with [`Input::Introducer`].
+    /// Open a connection on the existing path to a peer that may introduce this node to others
+    /// ([`meetpoint_proto::meet`]), and respond with [`Input::Introducer`].
     OpenIntroducer {
         /// The introducer.
         peer: NodeId,
@@ -191,10 +197,11 @@ pub enum Output {
     ConnectEnded {
         /// The number from [`Input::Connect`].
         request: u32,
-        /// The peer, now with a path; or why not.
+        /// The peer, which now has a path, or the reason for the failure.
         result: Result<NodeId, Refusal>,
     },
-    /// The node's new membership certificate, which it shows to servers that are not the cluster's home.
+    /// The node's new membership certificate, which it shows to servers that are not the cluster's
+    /// home.
     Membership(Box<MembershipCertificate>),
     /// A change of a lease, or the result of a request about it.
     Lease {
@@ -203,16 +210,19 @@ pub enum Output {
         /// The change or the result.
         news: LeaseNews,
     },
-    /// Ask the application's backend for a pass, and answer with [`Input::Pass`] within a limited time.
+    /// Request a pass (JWT) from the application's backend, and respond with [`Input::Pass`] within
+    /// a limited time.
     FetchPass,
-    /// Enforce this permit, also on open connections. A new path begins with [`Agent::peer_permit`](crate::Agent::peer_permit).
+    /// Enforce this permit, also on open connections. A new path begins with
+    /// [`Agent::peer_permit`](crate::Agent::peer_permit).
     Permit {
         /// The peer.
         peer: NodeId,
         /// The permit.
         permit: Box<Permit>,
     },
-    /// The cluster has got access rules, or has none any more. Under rules the node forwards no datagrams for its peers.
+    /// Whether the cluster now has access rules. If it does, the node forwards no datagrams for its
+    /// peers.
     Rules(bool),
     /// The node's owner has exhausted the daily relay quota, or may use the relay again.
     RelayQuota {
@@ -228,17 +238,17 @@ pub enum Output {
     },
     /// An event for the application.
     Event(Event),
-    /// The agent has ended: it left, or was rejected for good. Nothing follows; connect requests
-    /// that wait, and all paths, end with it.
+    /// The agent has stopped, and emits no further outputs. All paths and pending connect requests
+    /// are cancelled.
     Ended(Ended),
 }
 
-/// How an agent ends.
+/// The reason why an agent has stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ended {
     /// [`Input::Leave`] is done.
     Left,
-    /// The server refused the node, and trying again would not help.
+    /// The server has rejected the node, and retrying would not help.
     Rejected(Refusal),
     /// No server has admitted the node within [`BackoffConfig::give_up_after`].
     NoServer,

@@ -10,27 +10,28 @@ use crate::data_channel::DataChannelId;
 /// A socket of the node, or another transport for its datagrams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Socket {
-    /// The socket that carries punch checks and QUIC. It never sends to the server's alternate address, so that a dial-back from
-    /// there proves reachability.
+    /// The socket that carries punch checks and QUIC. It never sends to the server's alternate
+    /// address, so that a dial-back from there proves reachability.
     Main,
     /// A short-lived socket on a fresh port, for RFC 5780's filtering and mapping tests.
     Probe,
     /// A second such socket, which measures the round trips to the relays and sends dial-backs.
     /// The probe socket has to be silent for minutes.
     Survey,
-    /// One of many sockets that are open while a symmetric NAT's ports are guessed. The one that reaches the peer stays.
+    /// One of many sockets that are open while a symmetric NAT's ports are guessed. The one that
+    /// reaches the peer stays.
     Extra(u16),
-    /// A connection to the server's relay, where UDP does not reach it. Each frame on it (RFC 8489, section 6.2.2)
-    /// is given and taken like a datagram.
+    /// A connection to a relay that UDP cannot reach. Each frame on it (RFC 8489, section 6.2.2) is
+    /// handled like a datagram.
     Stream(StreamId),
-    /// Another peer, which carries datagrams between this node and a third one. The far end is then the
-    /// [`SyntheticAddr`](crate::SyntheticAddr) of the third one.
+    /// Another peer, which carries datagrams between this node and a third one. The far end is then
+    /// the [`SyntheticAddr`](crate::SyntheticAddr) of the third one.
     Carrier(NodeId),
     /// A WebRTC data channel. The far end is the peer's [`SyntheticAddr`](crate::SyntheticAddr).
     DataChannel(DataChannelId),
 }
 
-/// Names a connection to the relay; never used twice.
+/// Identifies a connection to a relay. IDs are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u32);
 
@@ -47,7 +48,8 @@ pub enum StreamTransport {
     ViaServer,
 }
 
-/// A TURN channel: the shell sends data through an allocation behind a ChannelData header (RFC 8656, section 12.4).
+/// A TURN channel. The driver uses it to send data through an allocation, with a ChannelData header
+/// (RFC 8656, section 12.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Channel {
     /// The transport to the server: the main socket or a stream.
@@ -58,11 +60,12 @@ pub struct Channel {
     pub number: u16,
 }
 
-/// Names one allocation that the node has had on a relay; never used twice.
+/// Identifies an allocation on a relay. IDs are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AllocationId(pub u32);
 
-/// The base of a candidate (RFC 8445, section 4): the local end at which datagrams leave and arrive.
+/// The base of a candidate (RFC 8445, section 4): the local end at which datagrams leave and
+/// arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Base {
     /// The main socket.
@@ -77,14 +80,15 @@ pub enum Base {
     DataChannel(DataChannelId),
 }
 
-/// A path to a peer (RFC 8445, section 4). One peer may be reached at one address from several bases, and from one base at
-/// several addresses; each pair is checked, kept and given up for itself.
+/// A possible path to a peer (RFC 8445, section 4). A peer may be reachable at one address from
+/// several bases, and from one base at several addresses. Each pair is checked, kept alive and
+/// discarded separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CandidatePair {
     /// This node's end.
     pub base: Base,
-    /// The far end, as this base sees it: the peer, its NAT, its allocation on a relay, or for a carrier its
-    /// [`SyntheticAddr`](crate::SyntheticAddr).
+    /// The far end, as this base sees it: the peer, its NAT, its allocation on a relay, or for a
+    /// carrier its [`SyntheticAddr`](crate::SyntheticAddr).
     pub remote: SocketAddr,
 }
 
@@ -96,7 +100,7 @@ impl CandidatePair {
     }
 }
 
-/// The selected pair: a check of this node was answered on it.
+/// The selected candidate pair, on which a check from this node has received a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Path {
     /// Where its datagrams go and come from.
@@ -107,9 +111,10 @@ pub struct Path {
     pub rtt: Duration,
     /// For a detour, the round trip on the pair that it replaces.
     pub instead_of: Option<Duration>,
-    /// From the connect call to the first verified packet; if the call had to wait for the peer to join,
-    /// from the peer's arrival, and on the side that did not call from the introduction. Counted anew, from the
-    /// same moment, for the first direct packet after a relayed path.
+    /// The time from the connect call to the first verified packet. If the call had to wait for the
+    /// peer to join, it is measured from the peer's arrival. On the side that did not call, it is
+    /// measured from the introduction. After a relayed path, it is measured again, from the same
+    /// start, for the first direct packet.
     pub elapsed: Duration,
 }
 
