@@ -2,19 +2,28 @@
 //!
 //! The driver owns the agent (`meetpoint-agent`), feeds it input from the sockets and the
 //! application, and carries out the actions it requests. The driver makes no decisions of its own.
+//!
+//! Start with `Driver::event_loop`. Each turn handles one event, and then performs the agent's
+//! outputs (`outputs`). Most events come from these modules:
+//!
+//! * `transports`: probe sockets, route traces, relay streams and data channels.
+//! * `control`: the control channel, and probes of other servers.
+//! * `application`: commands from the node's handles, dropped handles and fetched passes (JWTs).
+//! * `local_network`: changed interfaces, port mappings and failed sockets.
+//! * `meet`: introductions through peers while the server is offline.
+//! * `activity`: the flow of application data on each path.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use meetpoint_agent::{Agent, Ended, Input, Power, Trial};
-use meetpoint_io::time::{MissedTickBehavior, interval, sleep_until};
+use meetpoint_agent::{Agent, Ended, Input, Power};
+use meetpoint_io::time::sleep_until;
 use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::Pass;
 use meetpoint_proto::{NodeId, Timers};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use web_time::{Duration, Instant};
 
@@ -34,6 +43,7 @@ mod meet;
 mod outputs;
 mod pathless;
 mod peers;
+mod port_mapping;
 mod power;
 mod probe;
 mod relay_stream;
@@ -44,46 +54,36 @@ mod shutdown;
 mod transports;
 mod usage;
 
-use crate::api::command::{Command, HeadStart};
 use crate::api::lifetime::Connections;
 use crate::api::pass::Backend;
-use crate::api::room::RoomWriter;
-use crate::api::shared::{Shared, Unused};
+use crate::api::shared::Shared;
 use crate::clock::Clocks;
 use crate::network::egress::Egress;
-use crate::network::interfaces::{self, Gateway};
-use crate::portmap::PortMap;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::quic::{Acceptor, Quic};
-use crate::server::control::{Channel, ControlEvent};
-use crate::server::stream::ClosesConnections;
 use crate::socket::demux::StunDatagram;
 use crate::socket::mux::Mux;
-use crate::socket::mux::data_channels::Report;
 use crate::sources::Sources;
 use crate::sources::pool::{ConnectFailures, Pool};
 use crate::tasks::Tasks;
+use access::Rooms;
+use activity::ActivityMonitor;
+pub(crate) use application::Application;
 use connects::Connects;
+use control::ServerLink;
+use head_start::HeadStartCallers;
 use idle::IdlePaths;
 use leases::Leases;
+use local_network::NetworkMonitor;
 use meet::Meet;
-use probe::{Probe, ProbeDatagram};
-use relay_stream::StreamEvent;
+use port_mapping::PortMapping;
 use reopen::Reopening;
-use routes::Routes;
-use usage::Usage;
-
-/// Control events waiting for the driver; each is at most 64 KiB.
-const CONTROL_QUEUE: usize = 64;
-
-/// Capacity of the queue for [`probe_server`](crate::server::control::probe_server) results. The
-/// agent tries one server at a time.
-const TRIAL_QUEUE: usize = 4;
+use transports::Transports;
 
 /// Further rejections of untrusted peers are logged at the debug level.
 const REJECTION_WARNINGS_PER_MINUTE: u32 = 20;
 
-/// Datagrams handled in one turn, before other inputs have theirs.
+/// The maximum number of datagrams that one turn of the event loop handles.
 const STUN_BATCH: usize = 32;
 
 /// The stage of the node's life.
@@ -93,26 +93,25 @@ pub(crate) enum Stage {
     Starting(ConnectFailures),
     /// The node is, or has been, a member.
     Joined,
-    /// The node has ended.
+    /// The node has stopped.
     Ended(Ended),
-    /// The node has ended because no server admitted it, for these reasons.
+    /// The node has stopped because no server admitted it, for these reasons.
     GivenUp(ConnectFailures),
 }
 
-/// Everything the driver is made of.
+/// The components and settings that the builder passes to the driver.
 pub(crate) struct Parts {
     pub(crate) agent: Agent,
     pub(crate) mux: Arc<Mux>,
     pub(crate) stun: mpsc::Receiver<StunDatagram>,
     pub(crate) allowlist: Arc<PeerAllowlist>,
-    /// The servers, as the agent numbers them.
+    /// The known servers, indexed by the agent's server numbers.
     pub(crate) servers: Pool,
     pub(crate) sources: Sources,
     pub(crate) failures: ConnectFailures,
     pub(crate) egress: Arc<Egress>,
     pub(crate) shared: Arc<Shared>,
-    pub(crate) unused: mpsc::UnboundedReceiver<Unused>,
-    pub(crate) commands: mpsc::Receiver<Command>,
+    pub(crate) application: Application,
     pub(crate) stage: watch::Sender<Stage>,
     pub(crate) cancel: CancellationToken,
     /// This node and its cluster, for events.
@@ -120,131 +119,78 @@ pub(crate) struct Parts {
     pub(crate) cluster: String,
     pub(crate) quic: Quic,
     pub(crate) connections: Arc<Connections>,
-    /// How long the router is asked to keep a mapping.
+    /// The lifetime to request for a port mapping.
     pub(crate) port_lease: Duration,
-    /// Whether the router is asked at all.
+    /// Whether the node may request a port mapping from the router.
     pub(crate) maps_port: bool,
-    /// The node sends no UDP, and offers no address.
+    /// Whether the node sends no UDP and advertises no addresses.
     pub(crate) is_relay_only: bool,
     pub(crate) allows_dormancy: bool,
-    /// Paths may lead through other nodes, once that has been quicker for so long.
+    /// How long a detour through another node must be faster before it is used. `None` disables
+    /// detours.
     pub(crate) detours: Option<Duration>,
     /// The application's backend, and its first pass.
     pub(crate) pass: Option<(Backend, Pass)>,
 }
 
-/// The source address towards the server, and the machine's default router.
-type Route = (Option<IpAddr>, Option<Gateway>);
-
+/// The owner of the agent, and of the state that its I/O requires.
 pub(crate) struct Driver {
     parts: Parts,
     tasks: Tasks,
-    channel: Option<Channel>,
-    channel_number: u64,
-    /// The server that the channel goes to.
-    server: usize,
-    /// The newest channel is a WebSocket on which nothing has arrived: some proxies let one open and then drop its frames.
-    is_websocket_mute: bool,
-    closes_connections: ClosesConnections,
-    /// The seeds in the newest welcome, until the agent has verified it.
-    welcome_seeds: Vec<String>,
-    /// Where the newest channel went.
-    server_addr: Option<SocketAddr>,
-    /// The route to it, when last read.
-    route: Route,
-    tried: mpsc::Receiver<(usize, Trial)>,
-    trials: mpsc::Sender<(usize, Trial)>,
-    control_events: mpsc::Sender<(u64, ControlEvent)>,
-    control: mpsc::Receiver<(u64, ControlEvent)>,
-    stream_events: mpsc::Sender<StreamEvent>,
-    streamed: mpsc::Receiver<StreamEvent>,
-    data_channel_reporter: mpsc::Sender<Report>,
-    data_channel_reports: mpsc::Receiver<Report>,
-    probe: Option<Probe>,
-    survey: Option<Probe>,
-    probe_datagrams: mpsc::Sender<ProbeDatagram>,
-    probed: mpsc::Receiver<ProbeDatagram>,
-    routes: Routes,
+    has_ended: bool,
+
+    // The network.
+    link: ServerLink,
+    transports: Transports,
+    port_mapping: PortMapping,
+    reopening: Reopening,
+    meet: Meet,
+
+    // The peers.
     connects: Connects,
-    /// The `connect` calls that could use a head start, with the name or ID of their peer.
-    head_starts: Vec<(String, oneshot::Sender<HeadStart>)>,
+    head_starts: HeadStartCallers,
     idle: IdlePaths,
     /// When each peer without a path is forgotten.
     pathless: Timers<NodeId>,
     /// The peers that shut down while they had a path, by name.
     departed: BTreeMap<Arc<str>, NodeId>,
+    rejection_warnings: FixedWindow,
+
+    // The application.
     leases: Leases,
-    rooms: Vec<RoomWriter>,
-    /// The next check of dropped rooms that wait for connections.
-    rooms_due: Option<Instant>,
-    passes: mpsc::Sender<Result<Pass, String>>,
-    fetched: mpsc::Receiver<Result<Pass, String>>,
+    rooms: Rooms,
     /// The error of the latest attempt to fetch a pass, if it failed.
     pass_error: Option<String>,
-    rejection_warnings: FixedWindow,
-    /// `None` once the router's mapping is being removed.
-    portmap: Option<PortMap>,
-    wants_port_mapping: bool,
-    reopening: Reopening,
-    meet: Meet,
-    ended: bool,
 }
 
 impl Driver {
     pub(crate) fn new(parts: Parts, acceptor: Acceptor, tasks: Tasks) -> Self {
-        let (control_events, control) = mpsc::channel(CONTROL_QUEUE);
-        let (probe_datagrams, probed) = mpsc::channel(STUN_BATCH);
-        let (trials, tried) = mpsc::channel(TRIAL_QUEUE);
-        let (stream_events, streamed) = mpsc::channel(parts.stun.max_capacity());
-        let (data_channel_reporter, data_channel_reports) = mpsc::channel(STUN_BATCH);
-        let (passes, fetched) = mpsc::channel(1);
-        let portmap = reopen::start_portmap(&parts, &tasks);
+        let transports = Transports::new(parts.stun.max_capacity());
+        let port_mapping = PortMapping::start(&parts, &tasks);
         let meet = Meet::new(&parts.quic, acceptor, parts.cancel.child_token(), &tasks);
+
         Self {
             parts,
             tasks,
-            channel: None,
-            channel_number: 0,
-            server: 0,
-            is_websocket_mute: false,
-            closes_connections: Arc::default(),
-            welcome_seeds: Vec::new(),
-            server_addr: None,
-            route: (None, None),
-            tried,
-            trials,
-            control_events,
-            control,
-            stream_events,
-            streamed,
-            data_channel_reporter,
-            data_channel_reports,
-            probe: None,
-            survey: None,
-            probe_datagrams,
-            probed,
-            routes: Routes::new(),
+            has_ended: false,
+            link: ServerLink::new(),
+            transports,
+            port_mapping,
+            reopening: Reopening::default(),
+            meet,
             connects: Connects::new(),
-            head_starts: Vec::new(),
+            head_starts: HeadStartCallers::default(),
             idle: IdlePaths::new(),
             pathless: Timers::new(),
             departed: BTreeMap::new(),
-            leases: Leases::new(),
-            rooms: Vec::new(),
-            rooms_due: None,
-            passes,
-            pass_error: None,
             rejection_warnings: FixedWindow::new(REJECTION_WARNINGS_PER_MINUTE, Duration::from_secs(60)),
-            fetched,
-            portmap: Some(portmap),
-            wants_port_mapping: false,
-            reopening: Reopening::default(),
-            meet,
-            ended: false,
+            leases: Leases::new(),
+            rooms: Rooms::default(),
+            pass_error: None,
         }
     }
 
-    /// Runs until the node has ended.
+    /// Runs until the node has stopped.
     pub(crate) fn run(mut self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let tasks = self.tasks.clone();
@@ -255,11 +201,13 @@ impl Driver {
         })
     }
 
+    /// Applies the node's settings to the agent.
     fn configure_agent(&mut self) {
         self.enable_data_channels();
         if cfg!(target_family = "wasm") {
             self.parts.agent.set_page();
         }
+
         if self.parts.detours.is_some() {
             self.parts.mux.set_forwarding(true);
             self.feed(Input::Detours(self.parts.detours));
@@ -273,65 +221,43 @@ impl Driver {
     }
 
     async fn event_loop(&mut self) {
-        let mut watch = interfaces::Watch::new();
-        let mut usage = Usage::default();
-        let mut readings = interval(usage::READ_INTERVAL);
-        readings.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut stun = Vec::with_capacity(STUN_BATCH);
+        let mut network = NetworkMonitor::new();
+        let mut activity = ActivityMonitor::new();
+        let mut datagrams = Vec::with_capacity(STUN_BATCH);
         let mut clocks = Clocks::now();
+
         self.configure_agent();
-        // The agent opens the control channel as its first act.
+        // The agent's first timeout opens the control channel.
         self.parts.agent.handle_timeout(Instant::now());
         self.perform();
-        while !self.ended {
-            let due = self.poll_timeout();
-            let alarm = async {
-                match due {
-                    Some(at) => sleep_until(at.into()).await,
-                    None => std::future::pending().await,
-                }
-            };
+
+        while !self.has_ended {
+            let deadline = self.poll_timeout();
+            let Parts { cancel, stun, sources, application, shared, mux, .. } = &mut self.parts;
+
+            // No arm has priority: this `select!` and the nested ones start polling at a random
+            // arm, so a busy source cannot starve the others. Every future must be cancel safe.
             tokio::select! {
-                () = self.parts.cancel.cancelled() => break,
-                // Packets first, because a check that waits makes the path look slow.
-                count = self.parts.stun.recv_many(&mut stun, STUN_BATCH) => {
+                () = cancel.cancelled() => break,
+                count = stun.recv_many(&mut datagrams, STUN_BATCH) => {
                     if count == 0 {
                         break;
                     }
-                    for datagram in stun.drain(..) {
-                        self.datagram(datagram.socket, datagram.received, datagram.source, &datagram.bytes);
-                    }
+                    self.on_stun_datagrams(&mut datagrams);
                 }
-                Some(datagram) = self.probed.recv() => self.probe_datagram(&datagram),
-                (number, hops) = self.routes.traced() => self.feed(Input::Route { number, hops }),
-                Some(event) = self.streamed.recv() => self.stream_event(event),
-                Some((peer, id, event)) = self.data_channel_reports.recv() => {
-                    self.feed(Input::DataChannel { peer, id, event });
-                }
-                Some((number, event)) = self.control.recv() => self.control_event(number, event),
-                Some((server, trial)) = self.tried.recv() => self.feed(Input::ServerTried { server, trial }),
-                Some(event) = self.parts.sources.next() => self.heard_of(&event),
-                // The driver outlives the node's last handle while connections linger.
-                Some(command) = self.parts.commands.recv() => self.command(command),
-                Some(unused) = self.parts.unused.recv() => self.add_idle_path(Instant::now(), &unused),
+                event = self.transports.next() => self.on_transport_event(event),
+                event = self.link.next() => self.on_link_event(event),
+                Some(event) = sources.next() => self.on_source_event(&event),
+                event = application.next(shared) => self.on_application_event(event),
                 lease = self.leases.dropped() => self.end_lease(lease),
-                () = self.parts.shared.room_dropped.notified() => self.leave_dropped_rooms(),
-                Some(pass) = self.fetched.recv() => self.pass_fetched(pass),
-                mapped = mapped(&mut self.portmap) => {
-                    self.feed(Input::Mapped { addrs: mapped.into_iter().collect() });
-                }
                 event = self.meet.next() => self.met(event),
-                () = self.parts.mux.retired() => self.reopening.schedule(Instant::now()),
-                () = watch.changed() => self.refresh_interfaces(),
-                () = self.parts.mux.paths().wait_for_activity(), if !usage.is_watching() => {
-                    readings.reset();
-                    self.report_path_activity(&mut usage);
-                }
-                _ = readings.tick(), if usage.is_watching() => self.report_path_activity(&mut usage),
-                () = alarm => self.handle_timeout(Instant::now()),
+                event = network.next(mux, &mut self.port_mapping) => self.on_network_event(event),
+                () = activity.reading_due(mux.paths()) => self.report_path_activity(&mut activity),
+                () = wait_until(deadline) => self.handle_timeout(Instant::now()),
             }
+
             if clocks.have_parted(Clocks::now()) {
-                self.clock_set();
+                self.on_clock_change();
             }
             self.perform();
         }
@@ -344,8 +270,8 @@ impl Driver {
             self.idle.poll_timeout(),
             self.pathless.next(),
             self.connects.poll_timeout(),
-            self.rooms_due,
-            self.reopening.due,
+            self.rooms.poll_timeout(),
+            self.reopening.poll_timeout(),
         ];
         due.into_iter().flatten().min()
     }
@@ -354,14 +280,17 @@ impl Driver {
         self.reopen_sockets(now);
         self.parts.agent.handle_timeout(now);
         self.meet.handle_timeout(now);
-        if self.rooms_due.is_some_and(|due| due <= now) {
+
+        if self.rooms.poll_timeout().is_some_and(|due| due <= now) {
             self.leave_dropped_rooms();
         }
+
         self.collect_idle_paths(now);
         while let Some(idle) = self.idle.pop_due(now) {
             self.release(idle);
         }
         self.forget_pathless_peers(now);
+
         while let Some(request) = self.connects.pop_abandoned(now) {
             self.feed(Input::CancelConnect { request });
         }
@@ -371,10 +300,12 @@ impl Driver {
         self.parts.agent.handle(Instant::now(), input);
     }
 
-    /// Starts a task that is cancelled with the node. The agent waits for its results, so its panic ends the node.
+    /// Spawns a task that is cancelled with the node. The agent waits for its results, so a panic
+    /// in the task stops the node.
     fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let cancel = self.parts.cancel.clone();
         let task = task.boxed();
+
         self.tasks.spawn(name, async move {
             tokio::select! {
                 () = task => {}
@@ -384,10 +315,10 @@ impl Driver {
     }
 }
 
-/// The address that the router has mapped, whenever that changes.
-async fn mapped(portmap: &mut Option<PortMap>) -> Option<SocketAddr> {
-    match portmap {
-        Some(portmap) => portmap.changed().await,
+/// Waits until `deadline`, or forever if there is none.
+async fn wait_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline.into()).await,
         None => std::future::pending().await,
     }
 }

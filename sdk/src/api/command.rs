@@ -39,9 +39,9 @@ pub(crate) enum Command {
     /// Queries whether the node is dormant.
     IsDormant(oneshot::Sender<bool>),
     /// Acquires a lease. `lease` is the ID that later commands use to refer to it.
-    TakeLease { lease: u32, wish: LeaseWish, reply: LeaseReply },
+    TakeLease { lease: u32, request: LeaseWish, reply: LeaseReply },
     /// Proposes a value for a decision (a named, write-once value).
-    Decide { lease: u32, wish: LeaseWish, reply: DecisionReply },
+    Decide { lease: u32, request: LeaseWish, reply: DecisionReply },
     /// Stores state with a lease.
     WriteLease { lease: u32, state: Vec<u8>, reply: WriteReply },
     /// Cancels a pending lease request.

@@ -156,8 +156,8 @@ pub(crate) async fn take(
     }
     let (lease, commands) = (dialer.number(), &dialer.commands);
     let (reply, answer) = oneshot::channel();
-    let wish = LeaseWish::Take { name: name.clone(), ttl, wait };
-    commands.send(Command::TakeLease { lease, wish, reply }).await.map_err(|_| LeaseError::NodeEnded)?;
+    let request = LeaseWish::Take { name: name.clone(), ttl, wait };
+    commands.send(Command::TakeLease { lease, request, reply }).await.map_err(|_| LeaseError::NodeEnded)?;
     let mut waiting = Waiting { commands, lease, is_answered: false };
     let answer = answer.await;
     waiting.is_answered = true;
@@ -172,10 +172,10 @@ pub(crate) fn decide(
     value: &[u8],
     forget: &[&str],
 ) -> impl Future<Output = Result<Vec<u8>, LeaseError>> + Send + use<> {
-    let wish = decision(name, value, forget);
+    let request = decision(name, value, forget);
     async move {
         let (reply, answer) = oneshot::channel();
-        let command = Command::Decide { lease: dialer.number(), wish: wish?, reply };
+        let command = Command::Decide { lease: dialer.number(), request: request?, reply };
         dialer.commands.send(command).await.map_err(|_| LeaseError::NodeEnded)?;
         answer.await.map_err(|_| LeaseError::NodeEnded)?
     }

@@ -12,16 +12,35 @@ use super::Driver;
 use crate::api::pass;
 use crate::api::room::{RoomError, RoomWriter};
 
-/// How long a held connection keeps the node in a dropped room. A program that ends lets go of it meanwhile.
+/// How long a connection that the application still holds keeps the node in a dropped room. A
+/// program that is exiting drops the connection within this time.
 const HELD_TIMEOUT: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The rooms that the application has entered.
+#[derive(Default)]
+pub(super) struct Rooms {
+    writers: Vec<RoomWriter>,
+    /// The next check of the dropped rooms that are waiting for connections to close.
+    due: Option<Instant>,
+}
+
+impl Rooms {
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.due
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.writers.clear();
+    }
+}
 
 impl Driver {
     /// Calls the backend in a task of its own, so that a slow one delays nothing else.
     pub(super) fn fetch_pass(&self) {
         let Some((backend, _)) = self.parts.pass.clone() else { return };
         let key = self.parts.id;
-        let passes = self.passes.clone();
+        let passes = self.parts.application.pass_sender();
 
         // The callback is the application's code, and may depend on its runtime.
         self.tasks.on(&self.parts.quic.runtimes.application).spawn("pass", async move {
@@ -76,26 +95,29 @@ impl Driver {
 
     pub(super) fn enter_room(&mut self, writer: RoomWriter, metadata: BTreeMap<String, String>) {
         self.leave_dropped_rooms();
-        let is_full = self.rooms.len() >= MAX_ROOMS_PER_NODE;
+        let is_full = self.rooms.writers.len() >= MAX_ROOMS_PER_NODE;
         self.leave_rooms(&|_, room| room.is_abandoned() && (is_full || room.name == writer.name));
-        if self.rooms.iter().any(|room| room.name == writer.name) {
+
+        if self.rooms.writers.iter().any(|room| room.name == writer.name) {
             writer.fail(RoomError::InUse);
         } else if !writer.is_abandoned() {
             self.feed(Input::EnterRoom { room: writer.name.clone(), metadata });
-            self.rooms.push(writer);
+            self.rooms.writers.push(writer);
         }
     }
 
     pub(super) fn leave_dropped_rooms(&mut self) {
         let now = Instant::now();
-        for room in self.rooms.iter_mut().filter(|room| room.is_abandoned()) {
+        for room in self.rooms.writers.iter_mut().filter(|room| room.is_abandoned()) {
             room.dropped_at.get_or_insert(now);
         }
+
         self.leave_rooms(&|driver, room| driver.may_leave(now, room));
-        self.rooms_due = self.rooms.iter().any(RoomWriter::is_abandoned).then(|| now + CHECK_INTERVAL);
+        self.rooms.due =
+            self.rooms.writers.iter().any(RoomWriter::is_abandoned).then(|| now + CHECK_INTERVAL);
     }
 
-    /// Leaving may end the permits for the members, so their connections first deliver their last data.
+    /// Leaving may revoke the members' permits, so their connections must deliver their data first.
     fn may_leave(&self, now: Instant, room: &RoomWriter) -> bool {
         let Some(dropped_at) = room.dropped_at else { return false };
         if room.is_delivering() {
@@ -109,17 +131,17 @@ impl Driver {
     }
 
     fn leave_rooms(&mut self, is_due: &dyn Fn(&Self, &RoomWriter) -> bool) {
-        while let Some(at) = self.rooms.iter().position(|room| is_due(self, room)) {
-            let room = self.rooms.swap_remove(at);
+        while let Some(at) = self.rooms.writers.iter().position(|room| is_due(self, room)) {
+            let room = self.rooms.writers.swap_remove(at);
             self.feed(Input::LeaveRoom(room.name.clone()));
         }
     }
 
-    pub(super) fn room_news(&mut self, name: &str, news: RoomNews) {
-        let Some(at) = self.rooms.iter().position(|room| room.name == name) else { return };
-        match news {
-            RoomNews::Refused(_) => self.rooms.swap_remove(at).write(news),
-            _ => self.rooms[at].write(news),
+    pub(super) fn on_room_update(&mut self, name: &str, update: RoomNews) {
+        let Some(at) = self.rooms.writers.iter().position(|room| room.name == name) else { return };
+        match update {
+            RoomNews::Refused(_) => self.rooms.writers.swap_remove(at).write(update),
+            _ => self.rooms.writers[at].write(update),
         }
     }
 }

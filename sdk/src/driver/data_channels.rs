@@ -24,7 +24,7 @@ impl Driver {
 
         match command {
             DataChannelCommand::Open(setup) => {
-                let link = Link { id, peer, reports: self.data_channel_reporter.clone() };
+                let link = Link { id, peer, reports: self.transports.data_channel_sender() };
                 let running = mux.data_channels().open(&mux, setup, link.clone());
 
                 // The task is not cancelled with the node, because the channel still has to carry

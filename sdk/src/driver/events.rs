@@ -9,8 +9,10 @@ use crate::socket::paths::Departure;
 use crate::sources::pool::ConnectFailure;
 
 impl Driver {
+    /// Updates the node's state, and then publishes the event unless it is internal.
     pub(super) fn publish(&mut self, mut event: meetpoint_agent::Event) {
         use meetpoint_agent::Event as AgentEvent;
+
         match &mut event {
             AgentEvent::Joined { .. } => {
                 // A new leader resumes the node without a new certificate.
@@ -18,7 +20,7 @@ impl Driver {
                 self.parts.connections.set_pass_rejected(false);
                 self.set_failure(None);
                 self.learn_servers();
-                let server = self.parts.servers.get(self.server).cloned();
+                let server = self.parts.servers.get(self.link.server()).cloned();
                 self.parts.shared.set_server(server, self.parts.agent.is_at_home());
                 self.parts.sources.set_has_server(true);
             }
@@ -59,7 +61,7 @@ impl Driver {
                 kind,
                 effective,
                 again,
-                server: self.parts.failures.label(self.server).to_owned(),
+                server: self.parts.failures.label(self.link.server()).to_owned(),
             },
             AgentEvent::Classified { class, evidence, observed, relayed } => {
                 Event::Classified(Classification { class, evidence, observed, relayed })
@@ -82,7 +84,8 @@ impl Driver {
             AgentEvent::Disconnected { refusal, retry_in } => Event::Disconnected { refusal, retry_in },
         });
 
-        // This makes `Builder::start` return, so the event must have updated the node's state first.
+        // This makes `Builder::start` return, so the event must have updated the node's state
+        // first.
         if has_joined {
             self.parts.stage.send_replace(Stage::Joined);
         }

@@ -3,12 +3,31 @@
 use meetpoint_agent::CandidatePair;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::name::means_node;
+use tokio::sync::oneshot;
 use web_time::Instant;
 
 use super::Driver;
 use crate::api::command::HeadStart;
 use crate::socket::mux::Evidence;
 use crate::socket::paths::Route;
+
+/// The maximum number of `connect` calls that wait for a head start. Further calls get none.
+const MAX_HEAD_START_CALLERS: usize = 64;
+
+/// The `connect` calls that could use a head start, each with the name or ID of its peer.
+#[derive(Default)]
+pub(super) struct HeadStartCallers(Vec<(String, oneshot::Sender<HeadStart>)>);
+
+impl HeadStartCallers {
+    /// Adds a call, unless [`MAX_HEAD_START_CALLERS`] are already waiting.
+    pub(super) fn add(&mut self, name_or_id: &str, caller: oneshot::Sender<HeadStart>) {
+        self.0.retain(|(_, caller)| !caller.is_closed());
+
+        if self.0.len() < MAX_HEAD_START_CALLERS {
+            self.0.push((name_or_id.to_owned(), caller));
+        }
+    }
+}
 
 impl Driver {
     /// Starts a handshake, or prepares to respond to one, after a check has arrived on `pair`.
@@ -46,7 +65,7 @@ impl Driver {
             && !self.parts.is_relay_only
             && self.parts.mux.begin_head_start(Instant::now(), &peer, route, evidence)
         {
-            let (_, caller) = self.head_starts.remove(index);
+            let (_, caller) = self.head_starts.0.remove(index);
             let needs_one_packet = agent.needs_short_hello(&peer, pair);
 
             // The call may have been cancelled just now.
@@ -58,7 +77,7 @@ impl Driver {
     fn waiting_caller(&self, peer: &NodeId) -> Option<usize> {
         let name = self.parts.agent.peer_name(peer)?;
 
-        self.head_starts.iter().position(|(name_or_id, caller)| {
+        self.head_starts.0.iter().position(|(name_or_id, caller)| {
             !caller.is_closed() && means_node(name_or_id, peer, name.as_str())
         })
     }

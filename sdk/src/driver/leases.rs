@@ -44,15 +44,15 @@ impl Leases {
 }
 
 impl Driver {
-    pub(super) fn take_lease(&mut self, lease: u32, wish: LeaseWish, reply: LeaseReply) {
+    pub(super) fn take_lease(&mut self, lease: u32, request: LeaseWish, reply: LeaseReply) {
         let end = End { taken: Some(reply), ..End::default() };
         self.leases.ends.insert(lease, end);
-        self.feed(Input::Lease { lease, wish });
+        self.feed(Input::Lease { lease, wish: request });
     }
 
-    pub(super) fn decide(&mut self, lease: u32, wish: LeaseWish, reply: DecisionReply) {
+    pub(super) fn decide(&mut self, lease: u32, request: LeaseWish, reply: DecisionReply) {
         self.leases.ends.insert(lease, End { decided: Some(reply), ..End::default() });
-        self.feed(Input::Lease { lease, wish });
+        self.feed(Input::Lease { lease, wish: request });
     }
 
     pub(super) fn write_lease(&mut self, lease: u32, state: Vec<u8>, reply: WriteReply) {
@@ -73,9 +73,9 @@ impl Driver {
         }
     }
 
-    pub(super) fn lease_news(&mut self, lease: u32, news: LeaseNews) {
+    pub(super) fn on_lease_update(&mut self, lease: u32, update: LeaseNews) {
         let Some(end) = self.leases.ends.get_mut(&lease) else { return };
-        let refusal = match news {
+        let refusal = match update {
             LeaseNews::Taken { token, state } => {
                 let hold = Hold { lease, dropped: self.leases.drops.clone() };
                 let granted = Granted { token, state, lost: end.lost.subscribe(), hold };

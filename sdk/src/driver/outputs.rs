@@ -5,22 +5,18 @@ use meetpoint_proto::explain::RateLimited;
 use web_time::Instant;
 
 use super::Driver;
-use super::probe::Probe;
 use crate::api::shared::NoUdp;
 use crate::socket::mux::Evidence;
 use crate::socket::paths::Route;
 
 impl Driver {
-    /// Carries out all outputs that there are.
+    /// Performs all of the agent's pending outputs, including those that result from doing so.
     pub(super) fn perform(&mut self) {
         while let Some(output) = self.parts.agent.poll_output() {
             match output {
                 Output::OpenControl { server } => self.open_control(server),
                 Output::TryServer { server } => self.try_server(server),
-                Output::CloseControl => {
-                    self.channel = None;
-                    self.channel_number += 1;
-                }
+                Output::CloseControl => self.link.close_channel(),
                 Output::SendControl(message) => self.send_control(message),
                 Output::Transmit { socket, to, payload, ttl } => self.transmit(socket, to, &payload, ttl),
                 Output::OpenSockets { first, count, ipv6 } => {
@@ -29,31 +25,21 @@ impl Driver {
                 }
                 Output::CloseSockets { keep } => self.parts.mux.punch_sockets().close_others(&keep),
                 Output::ReplaceSocket { server } => self.parts.mux.retire_stale(server),
-                Output::MapPort { wanted } => {
-                    self.wants_port_mapping = wanted && self.parts.maps_port;
-                    if let Some(portmap) = &self.portmap {
-                        portmap.want(self.wants_port_mapping);
-                    }
-                }
+                Output::MapPort { wanted } => self.port_mapping.set_wanted(wanted && self.parts.maps_port),
                 Output::TraceRoute { number, to, payload, most } => {
-                    let task = self.routes.trace(number, to, payload, most, &self.parts.egress);
-                    self.spawn("route trace", task);
+                    self.trace_route(number, to, payload, most);
                 }
-                Output::OpenProbe { ipv6 } => {
-                    self.probe = self.open_probe(ipv6);
-                    let port = self.probe.as_ref().and_then(Probe::port);
-                    self.feed(Input::ProbeOpened { port });
-                }
-                Output::CloseProbe => self.probe = None,
-                Output::OpenSurvey { ipv6 } => self.survey = self.open_probe(ipv6),
-                Output::CloseSurvey => self.survey = None,
+                Output::OpenProbe { ipv6 } => self.open_probe(ipv6),
+                Output::CloseProbe => self.transports.close_probe(),
+                Output::OpenSurvey { ipv6 } => self.open_survey(ipv6),
+                Output::CloseSurvey => self.transports.close_survey(),
                 Output::OpenStream { stream, to, transport } => self.open_stream(stream, to, transport),
                 Output::CloseStream { stream } => self.parts.mux.streams().close(stream),
                 Output::DataChannel { peer, id, command } => self.command_data_channel(peer, id, command),
                 Output::LimitReached(limit) => self.parts.mux.limits.reached(limit),
                 Output::Channel { pair, channel } => self.parts.mux.paths().set_channel(pair, channel),
                 Output::Path { peer, path } => {
-                    self.path(peer, path);
+                    self.set_path(peer, path);
                     let is_stranded = path.is_none() && !self.parts.shared.unused(&peer);
                     self.feed(Input::Stranded { peer, is_stranded });
                 }
@@ -76,15 +62,17 @@ impl Driver {
                 }
                 Output::RelayQuota { exhausted } => self.set_relay_quota(exhausted),
                 Output::Rules(has_rules) => self.set_has_rules(has_rules),
-                Output::Room { room, news } => self.room_news(&room, news),
-                Output::Lease { lease, news } => self.lease_news(lease, news),
+                Output::Room { room, news } => self.on_room_update(&room, news),
+                Output::Lease { lease, news } => self.on_lease_update(lease, news),
                 Output::Event(event) => self.publish(event),
                 Output::Ended(ended) => self.end(ended),
             }
         }
+
         self.share_obstacles();
     }
 
+    /// Publishes the conditions that can explain a failed connection attempt.
     fn share_obstacles(&self) {
         let blocked = self.parts.agent.blocked_udp_port().map(NoUdp::Blocked);
         self.parts.shared.set_no_udp(self.parts.is_relay_only.then_some(NoUdp::RelayOnly).or(blocked));

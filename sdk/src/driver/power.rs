@@ -13,7 +13,8 @@ impl Driver {
         }
 
         // An attempt that this interrupts says nothing about WebSockets.
-        self.is_websocket_mute = false;
+        self.link.retry_websocket();
+
         if power == Power::Suspend {
             self.feed(Input::Power(power));
             self.perform();
@@ -21,10 +22,9 @@ impl Driver {
             self.parts.sources.set_has_server(true);
             return;
         }
+
         self.refresh_interfaces();
-        if let Some(portmap) = &self.portmap {
-            portmap.recheck_gateway();
-        }
+        self.port_mapping.recheck_gateway();
         self.feed(Input::Power(power));
     }
 }

@@ -1,14 +1,10 @@
 //! Opens the successors of failed sockets, and tells the agent and the router about a new port.
 
-use std::net::SocketAddr;
-use std::sync::Arc;
-
 use meetpoint_agent::Input;
 use web_time::{Duration, Instant};
 
-use super::{Driver, Parts};
-use crate::portmap::PortMap;
-use crate::tasks::Tasks;
+use super::Driver;
+use super::port_mapping::ipv4_port;
 
 /// The delay before the first attempt, in which other tasks release the old socket. It doubles
 /// with each attempt, so that a system on which every socket fails does not keep the node busy.
@@ -22,13 +18,17 @@ const MAX_PORT_FAILURES: u32 = 5;
 /// The schedule of the attempts to open a socket.
 #[derive(Debug, Default)]
 pub(super) struct Reopening {
-    pub(super) due: Option<Instant>,
+    due: Option<Instant>,
     delay: Duration,
     attempted_at: Option<Instant>,
     failures: u32,
 }
 
 impl Reopening {
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.due
+    }
+
     pub(super) fn schedule(&mut self, now: Instant) {
         let is_repeated = self.attempted_at.is_some_and(|at| now < at + STABLE_TIME);
         self.delay = if is_repeated { MAX_DELAY.min(self.delay * 2) } else { MIN_DELAY };
@@ -56,27 +56,9 @@ impl Driver {
             state.failures = 0;
         }
 
-        if ipv4_port(&self.parts) != old_port
-            && let Some(portmap) = &mut self.portmap
-        {
-            // Dropping the old handle deletes its mapping.
-            *portmap = start_portmap(&self.parts, &self.tasks);
-            portmap.want(self.wants_port_mapping);
+        if ipv4_port(&self.parts) != old_port && self.port_mapping.restart(&self.parts, &self.tasks) {
             self.feed(Input::Mapped { addrs: Vec::new() });
         }
         self.report_interfaces();
     }
-}
-
-/// Starts the task that can map the current IPv4 port on the router.
-pub(super) fn start_portmap(parts: &Parts, tasks: &Tasks) -> PortMap {
-    let (portmap, task) = PortMap::new(ipv4_port(parts), parts.port_lease, Arc::clone(&parts.egress));
-
-    // A node works without a port mapping.
-    tasks.spawn_isolated("port mapping", task);
-    portmap
-}
-
-fn ipv4_port(parts: &Parts) -> u16 {
-    parts.mux.local_addrs().find(SocketAddr::is_ipv4).map_or(0, |addr| addr.port())
 }

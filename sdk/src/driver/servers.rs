@@ -10,9 +10,10 @@ use crate::sources::SourceEvent;
 use crate::sources::pool::PoolChange;
 
 impl Driver {
-    /// Takes the seeds of a verified welcome in place of the earlier ones. Foreign servers and earlier releases name none.
+    /// Replaces the known seeds with those of a verified welcome. Foreign servers and older
+    /// releases list none, in which case the known seeds are kept.
     pub(super) fn learn_servers(&mut self) {
-        let seeds = std::mem::take(&mut self.welcome_seeds);
+        let seeds = self.link.take_welcome_seeds();
         if !seeds.is_empty() {
             self.replace_servers(&seeds);
         }
@@ -20,15 +21,15 @@ impl Driver {
 
     /// Replaces the seeds that the server has listed before.
     pub(super) fn replace_servers(&mut self, seeds: &[String]) {
-        let Some(current) = self.parts.servers.get(self.server) else { return };
+        let Some(current) = self.parts.servers.get(self.link.server()) else { return };
         let urls: Vec<String> = parse(seeds).map(|seed| current.server.sibling(&seed).to_string()).collect();
 
         let former = self.parts.shared.replace_known_servers(urls.clone());
         for url in former.into_iter().filter(|url| !urls.contains(url)) {
-            self.heard_of(&SourceEvent::left_out_of_welcome(url));
+            self.on_source_event(&SourceEvent::left_out_of_welcome(url));
         }
         for url in urls {
-            self.heard_of(&SourceEvent::of_welcome(url));
+            self.on_source_event(&SourceEvent::of_welcome(url));
         }
     }
 
@@ -37,7 +38,7 @@ impl Driver {
     /// The server also sees a loopback address when a reverse proxy is not configured as trusted. A
     /// node behind that proxy ignores the redirect, so that the user gets an error about the proxy.
     pub(super) fn follow_redirect(&mut self, seeds: &[String]) {
-        let Some(current) = self.parts.servers.get(self.server) else { return };
+        let Some(current) = self.parts.servers.get(self.link.server()) else { return };
         if !current.server.is_loopback() {
             return;
         }
@@ -52,13 +53,14 @@ impl Driver {
         };
         let urls: Vec<ServerUrl> = parse(seeds).map(url_of).collect();
         for url in urls {
-            self.heard_of(&SourceEvent::of_seed(url.to_string()));
+            self.on_source_event(&SourceEvent::of_seed(url.to_string()));
         }
     }
 
     /// Applies a change that a source has reported.
-    pub(super) fn heard_of(&mut self, event: &SourceEvent) {
-        let Some(PoolChange { server, rank, label }) = self.parts.servers.apply(event, self.server) else {
+    pub(super) fn on_source_event(&mut self, event: &SourceEvent) {
+        let Some(PoolChange { server, rank, label }) = self.parts.servers.apply(event, self.link.server())
+        else {
             return;
         };
 

@@ -9,8 +9,10 @@ use crate::quic::phrases::{self, NO_SERVER, REJECTED};
 use crate::tasks::TaskFailure;
 
 impl Driver {
+    /// Publishes why the agent has stopped, and makes the event loop exit.
     pub(super) fn end(&mut self, ended: Ended) {
-        self.ended = true;
+        self.has_ended = true;
+
         let failures = &self.parts.failures;
         let (event, stage) = match &ended {
             Ended::Left => (Event::Left, Stage::Ended(ended.clone())),
@@ -19,7 +21,8 @@ impl Driver {
         };
         self.parts.shared.publish(event);
         self.parts.stage.send_replace(stage);
-        // After the event, so that a program whose calls fail finds the reason there.
+
+        // This comes after the event, so that a program whose calls fail can find the reason there.
         match ended {
             Ended::Left => {}
             Ended::Rejected(refusal) => {
@@ -30,7 +33,7 @@ impl Driver {
         }
     }
 
-    /// Ends the node because a task has failed. The agent is not asked: the panic may have been its own.
+    /// Stops the node after a task has failed. This bypasses the agent, which may have panicked.
     pub(super) fn fail(&mut self, failure: TaskFailure) {
         tracing::error!(%failure, "shutting down after a task failure");
         self.parts.shared.publish(Event::TaskFailed(failure));
@@ -38,30 +41,29 @@ impl Driver {
         self.abort_connections(phrases::NODE_FAILED);
     }
 
-    /// Closes all connections without lingering, and tells the peers why.
+    /// Closes all connections without lingering, and sends the reason to the peers.
     fn abort_connections(&self, reason: &str) {
         self.parts.quic.stop_accepting();
         self.parts.connections.abort(reason);
     }
 
+    /// Releases the driver's resources, and waits for the connections and tasks to finish.
     pub(super) async fn shut_down(mut self) {
-        self.channel = None;
-        self.probe = None;
-        self.survey = None;
-        self.portmap = None;
+        self.link.close_channel();
+        self.transports.close_probe();
+        self.transports.close_survey();
+        self.port_mapping.stop();
         self.meet.end();
         self.parts.shared.end();
-        // Tells the holders of leases that these are lost.
+
+        // Dropping the table notifies the holders that their leases are lost.
         self.leases = Leases::new();
         self.rooms.clear();
-        self.fetched.close();
-        // Messages that are queued on the control channel are still sent. Whatever arrives is dropped.
-        self.control.close();
-        // A channel that is still opening waits for the reply to one of these events.
-        while self.control.try_recv().is_ok() {}
-        self.probed.close();
-        self.tried.close();
-        self.data_channel_reports.close();
+
+        // Messages that are queued on the control channel are still sent, but input is discarded.
+        self.parts.application.close_passes();
+        self.link.close_queues();
+        self.transports.close_queues();
 
         let Parts { connections, quic, .. } = &self.parts;
         if connections.aborting.is_cancelled() {
@@ -70,7 +72,8 @@ impl Driver {
         }
         quic.drained().await;
 
-        self.streamed.close();
+        // The streams and sockets had to stay open for the packets that close the connections.
+        self.transports.close_streams();
         self.parts.mux.close();
         self.tasks.wait().await;
         self.parts.cancel.cancel();

@@ -19,7 +19,7 @@ use crate::api::context::NodeContext;
 use crate::api::dialer::Dialer;
 use crate::api::lifetime::Connections;
 use crate::api::shared::Shared;
-use crate::driver::{Driver, Parts, Stage};
+use crate::driver::{Application, Driver, Parts, Stage};
 use crate::key::NodeKey;
 use crate::network::egress::Egress;
 use crate::node::addons::Addons;
@@ -290,8 +290,7 @@ impl Builder {
             failures,
             egress,
             shared: Arc::clone(&shared),
-            unused,
-            commands: command_queue,
+            application: Application::new(command_queue, unused),
             stage,
             cancel: cancel.clone(),
             id: key.id(),
