@@ -262,7 +262,7 @@ impl Broker {
     /// Has the registry free a lease that was not renewed in time.
     pub(crate) fn lease_due(&mut self, now: Instant, cluster_name: ClusterName, name: LeaseName) {
         let cluster = self.clusters.get(&cluster_name);
-        let again = match cluster.and_then(|cluster| cluster.leases.authorization(now, &name)) {
+        let again = match cluster.and_then(|cluster| cluster.leases.expiry(now, &name)) {
             Some(Expiry::Until(until)) => until,
             Some(Expiry::Over { token }) => {
                 self.change_lease(&cluster_name, &name, None, LeaseAct::End { token });

@@ -134,7 +134,7 @@ impl Leases {
     }
 
     /// Whether the lease has ended; `None` if nobody holds it.
-    pub(crate) fn authorization(&self, now: Instant, name: &LeaseName) -> Option<Expiry> {
+    pub(crate) fn expiry(&self, now: Instant, name: &LeaseName) -> Option<Expiry> {
         let held = self.0.get(name)?.held.as_ref()?;
         Some(match held.until {
             until if now < until => Expiry::Until(until),
@@ -188,7 +188,7 @@ mod tests {
         assert_eq!(leases.turn(now, &name()), Some(Turn::Held(taker(3, false), holder(1, 1))));
         assert_eq!(leases.turn(now, &name()), None);
         // Expiry alone frees nothing: the registry comes first.
-        assert_eq!(leases.authorization(now + TTL, &name()), Some(Expiry::Over { token: 1 }));
+        assert_eq!(leases.expiry(now + TTL, &name()), Some(Expiry::Over { token: 1 }));
         assert_eq!(leases.turn(now, &name()), None);
         assert_eq!(leases.set_holder(now + TTL, name(), None), Some(holder(1, 1)));
         assert_eq!(leases.turn(now, &name()), Some(Turn::Next(taker(2, true))));
@@ -207,7 +207,7 @@ mod tests {
             assert!(!leases.renew(later, &name(), node, token));
         }
         assert!(leases.renew(later, &name(), node(1), 1));
-        assert_eq!(leases.authorization(now + TTL, &name()), Some(Expiry::Until(later + TTL)));
+        assert_eq!(leases.expiry(now + TTL, &name()), Some(Expiry::Until(later + TTL)));
         assert!(leases.is_held(now + TTL, &name(), node(1), 1));
         assert!(!leases.renew(later + TTL, &name(), node(1), 1), "it is over, though nobody else has it yet");
     }
