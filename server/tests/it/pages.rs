@@ -268,9 +268,13 @@ async fn the_member_relay_only_connects_introduced_members() {
     // The usage is collected, exceeds the quota, and closes the allocation.
     let quota = json!({ "bytes_per_day": 1 });
     assert_eq!(call(Method::PUT, "/v1/relay/quotas/*").json(&quota).admin(&server).await.status, 204);
-    while get("/v1/relay/sessions").viewer(&server).await.json()["items"] != json!([]) {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let closed = async {
+        while get("/v1/relay/sessions").viewer(&server).await.json()["items"] != json!([]) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    // After a minute, the allocations would close anyway, because these nodes send no pings.
+    tokio::time::timeout(Duration::from_secs(40), closed).await.expect("the quota should be enforced");
     let usage = get("/v1/relay/usage").viewer(&server).await.json();
     assert_eq!(usage["items"][0]["user"], "default/alice");
 

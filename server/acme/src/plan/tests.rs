@@ -19,11 +19,12 @@ fn plan(names: usize) -> Plan {
 fn issue(plan: &mut Plan, now_s: u64) -> usize {
     std::iter::from_fn(|| {
         let name = plan.start_next(now_s, 1)?.name;
-        let (chain, key, directory) = (String::new(), None, "ca".to_owned());
+        let chain = String::new();
+        let directory = "ca".to_owned();
         plan.succeeded(
             now_s,
             &name,
-            Issued { chain, key, directory, not_before_s: now_s, not_after_s: now_s + 90 * DAY_S },
+            Issued { chain, key: None, directory, not_before_s: now_s, not_after_s: now_s + 90 * DAY_S },
         );
         Some(())
     })
@@ -45,7 +46,8 @@ fn certificate_is_renewed_after_two_thirds_while_its_name_is_published() {
 
 #[test]
 fn failing_name_is_tried_five_times_in_an_hour_and_not_sooner_after_a_restart() {
-    let (mut plan, mut attempts) = (plan(1), 0);
+    let mut plan = plan(1);
+    let mut attempts = 0;
     for now_s in START_S..START_S + 3_600 {
         if let Some(Attempt { name, .. }) = plan.start_next(now_s, 1) {
             plan.failed(now_s, &name, "no such host".to_owned().into());
