@@ -245,6 +245,17 @@ mod tests {
         assert_eq!(recorder.0.len(), 1);
     }
 
+    #[test]
+    fn the_stored_list_is_bounded() {
+        let mut recorder = RefusalRecorder::default();
+        for host in 0..100 {
+            let requester = Requester { guest: None, user: b"anna", client: ([20, 0, 0, host], 4000).into() };
+            recorder.record(now(), RefusalReason::Revoked, requester, None);
+        }
+
+        assert_eq!(recorder.0[&None].0[&RefusalReason::Revoked].recent.len(), MAX_RECENT_REFUSALS);
+    }
+
     #[expect(clippy::disallowed_methods, reason = "the test needs some instant")]
     fn now() -> Instant {
         Instant::now()
