@@ -116,6 +116,11 @@ impl Case {
         matches!(self, Self::SharedShort | Self::Shared | Self::SharedLong)
     }
 
+    /// Returns whether the bandwidth-delay product is too large for TCP's default buffers.
+    const fn is_long(self) -> bool {
+        matches!(self, Self::LongFat | Self::Gigabit)
+    }
+
     /// Returns whether contestants that ran concurrently would compete for the processors.
     const fn needs_whole_machine(self) -> bool {
         matches!(self, Self::Gigabit | Self::Lan | Self::Proxy)

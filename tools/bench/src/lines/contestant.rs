@@ -28,6 +28,12 @@ const SERVER_PORT: u16 = 8080;
 const FORWARD_PORT: u16 = 9100;
 const BUFFER_LEN: usize = 64 << 10;
 
+/// The maximum size of TCP's socket buffers on long lines.
+///
+/// The gigabit line and its router's queue hold 19 MB each. Recovering from a loss can need twice
+/// their sum, and the kernel counts its own overhead against the limit too.
+const MAX_TCP_BUFFER_BYTES: usize = 256 << 20;
+
 pub(super) enum Contestant {
     Bbr,
     Cubic,
@@ -70,6 +76,10 @@ impl<'a> Rig<'a> {
         let algorithm = if matches!(contestant, Contestant::Bbr) { "bbr" } else { "cubic" };
         for (host, device) in lab.public_machines() {
             shell(host, &format!("ip route replace 20.0.0.0/24 dev {device} congctl {algorithm}"));
+        }
+        if case.is_long() && matches!(contestant, Contestant::Bbr | Contestant::Cubic) {
+            raise_tcp_buffer_limits(&far);
+            raise_tcp_buffer_limits(&site.host);
         }
 
         let bottleneck = Arc::new(Mutex::new(Bottleneck::new(case.line(), seed, Instant::now())));
@@ -152,6 +162,11 @@ impl<'a> Rig<'a> {
         command
     }
 
+    /// Uses the block size of the service and of iroh's peer, instead of socat's default of 8 KiB.
+    fn socat(&self, target: &str) -> Command {
+        self.command(&self.site.host, Path::new("socat"), &["-b", &BUFFER_LEN.to_string(), "-", target])
+    }
+
     /// Returns the percentage of frames that the bottleneck has dropped for exceeding its rate.
     pub(super) fn overflow_percent(&self) -> f64 {
         self.bottleneck.lock().unwrap_or_else(PoisonError::into_inner).overflow_percent()
@@ -170,14 +185,12 @@ impl<'a> Rig<'a> {
         let mut command = match contestant {
             Contestant::Bbr | Contestant::Cubic if uses_proxy => {
                 let target = format!("PROXY:{}:{service},proxyport={PROXY_PORT}", self.site.gateway.addr());
-                self.command(laptop, Path::new("socat"), &["-", &target])
+                self.socat(&target)
             }
-            Contestant::Bbr | Contestant::Cubic => {
-                self.command(laptop, Path::new("socat"), &["-", &format!("TCP:{service}")])
-            }
+            Contestant::Bbr | Contestant::Cubic => self.socat(&format!("TCP:{service}")),
             Contestant::Meetpoint(_) | Contestant::Baseline(_) if uses_proxy => {
                 let target = format!("TCP:127.0.0.1:{FORWARD_PORT},nodelay");
-                self.command(laptop, Path::new("socat"), &["-", &target])
+                self.socat(&target)
             }
             Contestant::Meetpoint(program) | Contestant::Baseline(program) => {
                 self.command(laptop, program, &["pipe", "far:data"])
@@ -189,6 +202,13 @@ impl<'a> Rig<'a> {
         pipe.exchange(work)?;
         Ok(pipe)
     }
+}
+
+/// Lets the kernel grow TCP's buffers further. This only affects the host's network namespace.
+fn raise_tcp_buffer_limits(host: &Host) {
+    // The minimum and initial sizes are Linux's defaults.
+    shell(host, &format!("echo 4096 131072 {MAX_TCP_BUFFER_BYTES} >/proc/sys/net/ipv4/tcp_rmem"));
+    shell(host, &format!("echo 4096 16384 {MAX_TCP_BUFFER_BYTES} >/proc/sys/net/ipv4/tcp_wmem"));
 }
 
 fn server_addr() -> String {
