@@ -56,7 +56,7 @@ pub struct HubArgs {
     /// An additional argument for `meetpoint serve`. Can be repeated.
     #[arg(long, value_name = "ARG", allow_hyphen_values = true)]
     pub server_arg: Vec<String>,
-    /// The SDK's `hub_load` example. Defaults to `examples/hub_load` next to the server binary.
+    /// The SDK's `hub_load` example. Defaults to `meetpoint-bench-hub` next to the server binary.
     #[arg(long, value_name = "PROGRAM")]
     pub nodes: Option<PathBuf>,
     /// The binary of `tools/bench/iroh`. Without it, iroh is not measured.
@@ -101,7 +101,7 @@ pub fn run(args: &HubArgs) -> Result<(), HarnessError> {
 
 fn contestants(args: &HubArgs) -> Result<Vec<Contestant>, HarnessError> {
     let server = program(args.meetpoint.as_deref())?;
-    let nodes = args.nodes.clone().unwrap_or_else(|| server.with_file_name("examples").join("hub_load"));
+    let nodes = args.nodes.clone().unwrap_or_else(|| server.with_file_name("meetpoint-bench-hub"));
 
     if let Some(missing) = [&server, &nodes].into_iter().chain(&args.iroh).find(|path| !path.exists()) {
         let message = format!("{} does not exist; see tools/bench/README.md to build it", missing.display());
