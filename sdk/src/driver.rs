@@ -13,7 +13,6 @@
 //! * `meet`: introductions through peers while the server is offline.
 //! * `activity`: the flow of application data on each path.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -22,7 +21,7 @@ use meetpoint_agent::{Agent, Ended, Input, Power};
 use meetpoint_io::time::sleep_until;
 use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::Pass;
-use meetpoint_proto::{NodeId, Timers};
+use meetpoint_proto::{NodeId, SortedMap, Timers};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use web_time::{Duration, Instant};
@@ -153,7 +152,7 @@ pub(crate) struct Driver {
     /// When each peer without a path is forgotten.
     pathless: Timers<NodeId>,
     /// The peers that shut down while they had a path, by name.
-    departed: BTreeMap<Arc<str>, NodeId>,
+    departed: SortedMap<Arc<str>, NodeId>,
     rejection_warnings: FixedWindow,
 
     // The application.
@@ -182,7 +181,7 @@ impl Driver {
             head_starts: HeadStartCallers::default(),
             idle: IdlePaths::new(),
             pathless: Timers::new(),
-            departed: BTreeMap::new(),
+            departed: SortedMap::new(),
             rejection_warnings: FixedWindow::new(REJECTION_WARNINGS_PER_MINUTE, Duration::from_secs(60)),
             leases: Leases::new(),
             rooms: Rooms::default(),

@@ -1,8 +1,7 @@
 //! Counts and logs the limits that a node reaches.
 
-use std::collections::BTreeMap;
-
 use meetpoint_agent::Limit;
+use meetpoint_proto::SortedMap;
 use parking_lot::Mutex;
 use web_time::{Duration, Instant};
 
@@ -11,7 +10,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How often a node has reached each of its limits.
 #[derive(Debug, Default)]
-pub(crate) struct LimitLog(Mutex<BTreeMap<Limit, Record>>);
+pub(crate) struct LimitLog(Mutex<SortedMap<Limit, Record>>);
 
 #[derive(Debug, Default)]
 struct Record {
@@ -27,12 +26,12 @@ impl LimitLog {
 
     /// Counts that `limit` was reached, for a caller that logs its own warning.
     pub(crate) fn count(&self, limit: Limit) {
-        self.0.lock().entry(limit).or_default().count += 1;
+        self.0.lock().get_or_default(limit).count += 1;
     }
 
     /// Counts that `limit` was reached, and logs a rate-limited warning.
     pub(crate) fn reached(&self, limit: Limit) {
-        let count = self.0.lock().entry(limit).or_default().add(Instant::now());
+        let count = self.0.lock().get_or_default(limit).add(Instant::now());
 
         if let Some(count) = count {
             tracing::warn!(count, "reached the limit `{}`: {}", limit.name(), limit.advice());

@@ -16,7 +16,6 @@
 //! environment and lists fetched over HTTPS meet this requirement. LAN discovery does not, because
 //! any machine on the LAN can send an announcement.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -27,6 +26,7 @@ use std::time::Duration;
 use meetpoint_agent::ServerRank;
 use meetpoint_io::time::{Instant, sleep, timeout};
 use meetpoint_proto::id::Fingerprint;
+use meetpoint_proto::{SortedMap, SortedSet};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};
@@ -228,7 +228,7 @@ pub struct Seeds {
     events: mpsc::Sender<SourceEvent>,
     /// The servers that were reported, with their weights.
     /// Wrapped so that `Seeds` is `RefUnwindSafe`, which is part of its released interface.
-    known: AssertUnwindSafe<Mutex<BTreeSet<(FoundSeed, u16)>>>,
+    known: AssertUnwindSafe<Mutex<SortedSet<(FoundSeed, u16)>>>,
     egress: Arc<Egress>,
     /// No panic can leave it half changed.
     has_server: AssertUnwindSafe<watch::Receiver<bool>>,
@@ -258,7 +258,7 @@ impl Seeds {
     /// has named before and does not name any more are withdrawn.
     #[cfg(any(feature = "dns", feature = "directories"))]
     pub(crate) async fn replace(&self, seeds: Vec<(FoundSeed, u16)>) {
-        let mut withdrawn = BTreeSet::new();
+        let mut withdrawn = SortedSet::new();
         self.known.lock().retain(|known| {
             if !seeds.iter().any(|(seed, _)| seed.address == known.0.address) {
                 withdrawn.insert(known.0.address.clone());
@@ -350,7 +350,7 @@ pub(crate) enum SeedChange {
 }
 
 /// The last failure of each source, by its label.
-type Failures = Arc<Mutex<BTreeMap<String, String>>>;
+type Failures = Arc<Mutex<SortedMap<String, String>>>;
 
 /// The running sources of a node. They end when this is dropped.
 #[derive(Debug)]

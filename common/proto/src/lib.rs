@@ -28,6 +28,7 @@
 //! * [`shown`] redacts secrets in messages, and [`shell`] quotes arguments in printed commands.
 //! * [`timers`] provides a timer queue for the sans-I/O state machines, and [`rate`] provides rate
 //!   limiters.
+//! * [`sorted`] provides the ordered map and set that keep the SDK small.
 //! * [`code`] defines the stable error codes and their human-readable hints.
 
 pub mod access;
@@ -53,6 +54,7 @@ pub mod secret;
 pub mod seed;
 pub mod shell;
 pub mod shown;
+pub mod sorted;
 pub mod srv;
 pub mod stun;
 pub mod text;
@@ -76,5 +78,6 @@ pub use network::{
 pub use reachability::Reachability;
 pub use secret::ClusterSecret;
 pub use seed::SeedAddr;
+pub use sorted::{SortedMap, SortedSet};
 pub use timers::Timers;
 pub use token::{JoinToken, TokenScope};

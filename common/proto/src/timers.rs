@@ -2,15 +2,15 @@
 //!
 //! The state machines use it to implement `poll_timeout` without scanning their entire state.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use web_time::Instant;
+
+use crate::{SortedMap, SortedSet};
 
 /// At most one deadline for each key.
 #[derive(Debug)]
 pub struct Timers<K> {
-    queue: BTreeSet<(Instant, K)>,
-    by_key: BTreeMap<K, Instant>,
+    queue: SortedSet<(Instant, K)>,
+    by_key: SortedMap<K, Instant>,
 }
 
 impl<K: Ord + Clone> Default for Timers<K> {
@@ -23,7 +23,7 @@ impl<K: Ord + Clone> Timers<K> {
     /// No deadlines.
     #[must_use]
     pub fn new() -> Self {
-        Self { queue: BTreeSet::new(), by_key: BTreeMap::new() }
+        Self { queue: SortedSet::new(), by_key: SortedMap::new() }
     }
 
     /// Sets the key's deadline, or clears it.

@@ -56,12 +56,11 @@ mod sites;
 mod stale_socket;
 mod verification;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{EarlyJoin, MAX_TEXT_LEN, MemberReport};
-use meetpoint_proto::{NodeId, Timers, addr};
+use meetpoint_proto::{NodeId, SortedMap, SortedSet, Timers, addr};
 use web_time::{Duration, Instant};
 
 use crate::api::{Config, Input, Output, ServerRank};
@@ -142,20 +141,20 @@ pub struct Agent {
     /// Whether the node has seen access rules or a permit. Until then, peers are unrestricted.
     uses_permits: bool,
     /// Peers that the server has announced.
-    present: BTreeSet<NodeId>,
+    present: SortedSet<NodeId>,
     /// When the pass of each listed peer expires, if this node verifies its peers.
-    listed_until: BTreeMap<NodeId, u64>,
+    listed_until: SortedMap<NodeId, u64>,
     /// Peers that this node was introduced to, with their paths.
-    peers: BTreeMap<NodeId, Peer>,
+    peers: SortedMap<NodeId, Peer>,
     /// The folded name of each entry in `peers`.
-    peer_names: BTreeSet<(String, NodeId)>,
+    peer_names: SortedSet<(String, NodeId)>,
     tickets: Tickets,
     /// Limits the packets of all paths together.
     budget: path::Budget,
     /// Peers whose path was lost while the application used it.
-    repairs: BTreeMap<NodeId, Backoff>,
+    repairs: SortedMap<NodeId, Backoff>,
     /// Peers that have connections but no path, as reported by the driver.
-    stranded: BTreeSet<NodeId>,
+    stranded: SortedSet<NodeId>,
     /// The address that the machine sends to the server from.
     source: Option<IpAddr>,
     revocations: Revocations,
@@ -216,14 +215,14 @@ impl Agent {
             leases: Leases::default(),
             rooms: Rooms::default(),
             uses_permits: false,
-            present: BTreeSet::new(),
-            listed_until: BTreeMap::new(),
-            peers: BTreeMap::new(),
-            peer_names: BTreeSet::new(),
+            present: SortedSet::new(),
+            listed_until: SortedMap::new(),
+            peers: SortedMap::new(),
+            peer_names: SortedSet::new(),
             tickets: Tickets::default(),
             budget: path::Budget::default(),
-            repairs: BTreeMap::new(),
-            stranded: BTreeSet::new(),
+            repairs: SortedMap::new(),
+            stranded: SortedSet::new(),
             source: None,
             revocations: Revocations::default(),
             rendezvous: Rendezvous::default(),

@@ -15,12 +15,10 @@
 
 mod decisions;
 
-use std::collections::BTreeMap;
-
 use meetpoint_proto::wire::{
     ClientMessage, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState, MAX_LEASE_REQUESTS, Refusal,
 };
-use meetpoint_proto::{Code, LeaseName, Timers};
+use meetpoint_proto::{Code, LeaseName, SortedMap, Timers};
 use web_time::{Duration, Instant};
 
 use crate::api::{LeaseNews, LeaseWish, Output};
@@ -111,8 +109,8 @@ pub(crate) struct Leases {
     /// The number of the last request. It starts at a random value, so that it differs from the
     /// numbers that earlier processes of this node have used.
     last: Option<u32>,
-    leases: BTreeMap<u32, Lease>,
-    open: BTreeMap<u32, Open>,
+    leases: SortedMap<u32, Lease>,
+    open: SortedMap<u32, Open>,
     decisions: Decisions,
     timers: Timers<Timer>,
 }
@@ -177,8 +175,7 @@ impl Leases {
         let is_for_others =
             |ask: &LeaseOperation| matches!(ask, LeaseOperation::Renew { .. } | LeaseOperation::End { .. });
 
-        let refused = self.open.extract_if(.., |_, open| !is_for_others(&open.message.ask));
-        for (_, open) in refused.collect::<Vec<_>>() {
+        for (_, open) in self.open.remove_where(|_, open| !is_for_others(&open.message.ask)) {
             self.settle(env, now, open, Err(Refusal::new(Code::NoLeases)));
         }
         self.refuse_decisions(env);

@@ -29,13 +29,12 @@ use std::net::{IpAddr, SocketAddr};
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::wire::{MAX_MAPPED_CANDIDATES, StunServer};
-use meetpoint_proto::{Allocator, Mapping, NatBehavior};
+use meetpoint_proto::{Allocator, Mapping, NatBehavior, SortedMap};
 use web_time::{Duration, Instant};
 
 use crate::api::Output;
 use crate::env::{Env, whole_seconds};
 use crate::network::Network;
-use crate::small::SmallMap;
 use crate::stun::{Credential, Datagram};
 use dial_back::DialBacks;
 use discovery::Discovery;
@@ -94,11 +93,11 @@ pub(crate) struct Nat {
     /// None while the node is no member, and in a private cluster: nothing is asked then.
     servers: Option<Servers>,
     /// By family: IPv6 or not.
-    observers: SmallMap<bool, Failover>,
+    observers: SortedMap<bool, Failover>,
     /// The server that observes the node: by IPv4, unless only IPv6 gets answers.
     current: Option<SocketAddr>,
     /// What earlier observers saw last, by family.
-    formerly_observed: SmallMap<bool, SocketAddr>,
+    formerly_observed: SortedMap<bool, SocketAddr>,
     dial_backs: DialBacks,
     discovery: Option<Discovery>,
     /// Discoveries started since the network was last another one.
@@ -186,7 +185,7 @@ impl Nat {
     }
 
     /// The last mapping of the main socket that a server has seen, by family.
-    pub(crate) fn observed(&self) -> SmallMap<bool, SocketAddr> {
+    pub(crate) fn observed(&self) -> SortedMap<bool, SocketAddr> {
         let present =
             self.observers.iter().filter_map(|(ipv6, observer)| Some((*ipv6, observer.current().mapped()?)));
         self.formerly_observed.iter().map(|(ipv6, addr)| (*ipv6, *addr)).chain(present).collect()

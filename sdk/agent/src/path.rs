@@ -66,13 +66,13 @@ use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::wire::{Candidate, PortWindow, TicketOutcome};
-use meetpoint_proto::{NatBehavior, NodeId, TicketId};
+use meetpoint_proto::{NatBehavior, NodeId, SortedMap, TicketId};
 use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, BackoffConfig, Base, CandidatePair, DataLoss, Path, PathKind};
 use crate::backoff::Backoff;
 use crate::data_channel::{DataChannelCommand, DataChannelEvent, DataChannelId};
-use crate::small::{SmallMap, SmallTimers};
+use crate::small::SmallTimers;
 use crate::stun::{Datagram, Observation};
 use black_hole::Detector;
 pub(crate) use context::{Allocation, Allocations, Budget, Context};
@@ -296,7 +296,7 @@ pub(crate) struct PathAgent {
     peer: NodeId,
     keys: Keys,
     pairs: Pairs,
-    tickets: SmallMap<TicketId, Punch>,
+    tickets: SortedMap<TicketId, Punch>,
     validation: Option<PathValidation>,
     /// The earliest time at which a new connection can trigger another validation.
     next_reuse_validation: Option<Instant>,
@@ -330,7 +330,7 @@ impl PathAgent {
             peer,
             keys: Keys::new(own, peer),
             pairs: Pairs::new(own < peer),
-            tickets: SmallMap::default(),
+            tickets: SortedMap::default(),
             validation: None,
             next_reuse_validation: None,
             doubts: doubts::Doubts::default(),

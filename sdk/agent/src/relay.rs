@@ -46,14 +46,13 @@ use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::explain::RelayLimit;
 use meetpoint_proto::wire::{MEMBER_RELAY_IP, StunAccess, StunServer, relay_key};
-use meetpoint_proto::{Mapping, addr};
+use meetpoint_proto::{Mapping, SortedMap, addr};
 use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, Base, CandidatePair, Channel, Output, Socket};
 use crate::env::Env;
 use crate::network::Network;
 use crate::path::{Allocation, Allocations};
-use crate::small::SmallMap;
 use crate::stun::{Credential, Datagram, Method};
 use client::{Access, Client, ClientEvent};
 use dial::Dial;
@@ -167,7 +166,7 @@ pub(crate) struct Relays {
     /// Whether the relay rejected or evicted an allocation that was not needed. If so, the node
     /// stops allocating in advance.
     is_displaced: bool,
-    clients: SmallMap<AllocationId, Client>,
+    clients: SortedMap<AllocationId, Client>,
     /// The allocation state exposed to the paths.
     allocations: Allocations,
     /// When to check whether the allocations are still needed.
@@ -185,7 +184,7 @@ pub(crate) struct Relays {
     /// The most recent value of [`Demand::needs_stream`].
     keeps_stream: bool,
     /// Allocations that are being drained, and when each stops accepting packets.
-    retiring: SmallMap<AllocationId, Instant>,
+    retiring: SortedMap<AllocationId, Instant>,
     /// When to run the next step of replacing an allocation.
     replace_at: Option<Instant>,
     /// When new introductions were last requested to move peers to a new allocation.

@@ -7,14 +7,10 @@
 //! Only a few requests are sent to the server at a time. The others wait in a queue, so that a
 //! burst neither exceeds the server's limits nor starts more attempts than the node can complete.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use meetpoint_proto::name::{folded_name, means_node};
 use meetpoint_proto::wire::ClientMessage;
-use meetpoint_proto::{Certificate, NodeId, NodeName, TicketId};
+use meetpoint_proto::{Certificate, NodeId, NodeName, SortedMap, SortedSet, TicketId};
 use web_time::{Duration, Instant};
-
-use crate::small::SmallMap;
 
 /// The maximum number of open requests, in addition to one for each of `max_peers`.
 const MAX_REQUESTS: usize = 1_024;
@@ -106,15 +102,15 @@ impl Request {
 /// The open connect requests, by number.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
-    open: BTreeMap<u32, Request>,
-    by_application: BTreeMap<u32, u32>,
-    index: BTreeSet<(Key, u32)>,
+    open: SortedMap<u32, Request>,
+    by_application: SortedMap<u32, u32>,
+    index: SortedSet<(Key, u32)>,
     urgent: usize,
     /// The requests that wait to be sent, each with whether it is the agent's own. The
     /// application's requests come first.
-    queue: BTreeSet<(bool, u32)>,
+    queue: SortedSet<(bool, u32)>,
     /// When each request stops counting toward [`MAX_IN_FLIGHT`].
-    in_flight: SmallMap<u32, Instant>,
+    in_flight: SortedMap<u32, Instant>,
     /// When a request last received its introduction.
     pub(crate) answered_at: Option<Instant>,
     last: u32,
@@ -187,14 +183,18 @@ impl Requests {
     pub(crate) fn clear_queue(&mut self) {
         self.in_flight.clear();
         for (_, number) in std::mem::take(&mut self.queue) {
-            self.open.entry(number).and_modify(|request| request.is_queued = false);
+            if let Some(request) = self.open.get_mut(&number) {
+                request.is_queued = false;
+            }
         }
     }
 
     /// Notes that a peer has joined. The time spent waiting for it does not count for the path.
     pub(crate) fn arrived(&mut self, now: Instant, node: &NodeId, name: &NodeName) {
         for number in self.find_peer(node, name, |request| request.wait && request.ticket.is_none()) {
-            self.open.entry(number).and_modify(|request| request.since = now);
+            if let Some(request) = self.open.get_mut(&number) {
+                request.since = now;
+            }
         }
     }
 

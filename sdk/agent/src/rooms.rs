@@ -10,12 +10,11 @@ use meetpoint_proto::wire::{
     ClientMessage, MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE, ROOM_RETURN_TIMEOUT, Refusal, RoomMember,
     RoomReceipt, RoomStay, RoomUpdate,
 };
-use meetpoint_proto::{Code, NodeId, NodeName};
+use meetpoint_proto::{Code, NodeId, NodeName, SortedMap, SortedSet};
 use web_time::{Duration, Instant};
 
 use crate::api::{Event, Output, RoomNews};
 use crate::env::Env;
-use crate::small::{SmallMap, SmallSet};
 
 /// A full room, and as many members that may not come back.
 const MAX_MEMBERS: usize = 2 * MAX_ROOM_MEMBERS;
@@ -44,11 +43,11 @@ struct Room {
     stay: Option<RoomStay>,
     /// A pass was fetched because the server refused this room.
     has_fresh_pass: bool,
-    members: SmallMap<NodeId, RoomMember>,
+    members: SortedMap<NodeId, RoomMember>,
     /// When the pass of each verified member expires.
-    expiries: SmallMap<NodeId, u64>,
+    expiries: SortedMap<NodeId, u64>,
     /// The members that the server has not named since the node entered again.
-    missing: SmallSet<NodeId>,
+    missing: SortedSet<NodeId>,
 }
 
 impl Room {
@@ -159,9 +158,9 @@ impl Rooms {
             state: State::NoServer,
             stay: None,
             has_fresh_pass: false,
-            members: SmallMap::default(),
-            expiries: SmallMap::default(),
-            missing: SmallSet::default(),
+            members: SortedMap::default(),
+            expiries: SortedMap::default(),
+            missing: SortedSet::default(),
         };
         if self.rooms.len() >= MAX_ROOMS_PER_NODE {
             return room.tell(env, RoomNews::Refused(Refusal::new(Code::TooManyRooms)));

@@ -3,14 +3,12 @@
 //! Nothing that a server sends may influence this decision. The keys come from the application,
 //! and the time comes from the local clock. The server only transports the passes (JWTs).
 
-use std::collections::BTreeMap;
-
 use ed25519_dalek::VerifyingKey;
 use meetpoint_proto::access::{Attributes, PassTerms};
 use meetpoint_proto::name::folded_name;
 use meetpoint_proto::pass::{Jwt, PassError, PeerClaims, pem_sections};
 use meetpoint_proto::wire::Pass;
-use meetpoint_proto::{ClusterName, NodeId, NodeName};
+use meetpoint_proto::{ClusterName, NodeId, NodeName, SortedMap};
 use web_time::{Duration, Instant};
 
 /// The bytes that precede an Ed25519 key in a `SubjectPublicKeyInfo` (RFC 8410, section 4).
@@ -22,9 +20,9 @@ const MAX_REVIEW_DELAY: Duration = Duration::from_secs(24 * 3_600);
 #[derive(Debug, Clone, Default)]
 pub struct TrustAnchors {
     issuers: Vec<VerifyingKey>,
-    names: BTreeMap<NodeId, NodeName>,
+    names: SortedMap<NodeId, NodeName>,
     /// The pinned IDs by folded name.
-    ids: BTreeMap<String, NodeId>,
+    ids: SortedMap<String, NodeId>,
 }
 
 impl TrustAnchors {

@@ -2,10 +2,10 @@
 //!
 //! [`Node::explain`]: crate::Node::explain
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
-use meetpoint_proto::NodeId;
 use meetpoint_proto::explain::{Attempt, Outcome};
+use meetpoint_proto::{NodeId, SortedMap};
 use web_time::Instant;
 
 use crate::clock::millis;
@@ -19,7 +19,7 @@ const MAX_PEERS: usize = 1_024;
 #[derive(Debug, Default)]
 pub(crate) struct ConnectHistory {
     /// The attempts for each peer, newest first.
-    peers: BTreeMap<NodeId, VecDeque<(Instant, Outcome)>>,
+    peers: SortedMap<NodeId, VecDeque<(Instant, Outcome)>>,
 }
 
 impl ConnectHistory {
@@ -29,7 +29,7 @@ impl ConnectHistory {
             let oldest = self.peers.iter().min_by_key(|(_, list)| last(list)).map(|(peer, _)| *peer);
             oldest.and_then(|oldest| self.peers.remove(&oldest));
         }
-        let list = self.peers.entry(peer).or_default();
+        let list = self.peers.get_or_default(peer);
         list.truncate(MAX_CONNECTS_PER_PEER - 1);
         list.push_front((now, outcome));
     }

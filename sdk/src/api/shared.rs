@@ -3,14 +3,16 @@
 //! The driver keeps the state up to date, and the application reads it directly, without a round
 //! trip to the driver task.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock, Weak};
 
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::{BlackHole, RateLimited};
 use meetpoint_proto::name::is_same_name;
-use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, MembershipCertificate, NatBehavior, NodeId};
+use meetpoint_proto::{
+    ClusterNetwork, EffectiveNetwork, MembershipCertificate, NatBehavior, NodeId, SortedMap,
+};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, broadcast, mpsc, watch};
 use web_time::Instant;
@@ -80,7 +82,7 @@ struct State {
     no_udp: Option<NoUdp>,
     /// The URLs of the cluster's servers, as last reported by a server.
     known_servers: Vec<String>,
-    peers: BTreeMap<NodeId, Peer>,
+    peers: SortedMap<NodeId, Peer>,
     /// The NAT behavior of online peers, learned from introductions.
     peer_behaviors: HashMap<NodeId, NatBehavior>,
     paths: HashMap<NodeId, PeerPath>,
@@ -187,7 +189,7 @@ impl Shared {
             is_over_relay_quota: false,
             no_udp: None,
             known_servers: Vec::new(),
-            peers: BTreeMap::new(),
+            peers: SortedMap::new(),
             peer_behaviors: HashMap::new(),
             paths: HashMap::new(),
             uses: HashMap::new(),

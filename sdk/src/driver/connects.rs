@@ -9,10 +9,8 @@
 //! introduction also generates new keys for connectivity checks, and the peer only stores a few
 //! keys at a time.
 
-use std::collections::BTreeMap;
-
 use meetpoint_proto::wire::Refusal;
-use meetpoint_proto::{Code, NodeId, Timers};
+use meetpoint_proto::{Code, NodeId, SortedMap, Timers};
 use web_time::{Duration, Instant};
 
 use crate::api::command::ConnectReply;
@@ -65,11 +63,11 @@ impl Request {
 /// The pending requests, indexed by request number.
 #[derive(Debug)]
 pub(super) struct Connects {
-    requests: BTreeMap<u32, Request>,
+    requests: SortedMap<u32, Request>,
     /// The requests that new callers can share, by [`Target::name_or_id`] and [`Target::wait`].
-    by_text: BTreeMap<(String, bool), u32>,
+    by_text: SortedMap<(String, bool), u32>,
     /// The same requests by [`Target::id`], if it is known.
-    by_id: BTreeMap<(NodeId, bool), u32>,
+    by_id: SortedMap<(NodeId, bool), u32>,
     last_number: u32,
     abandon_checks: Timers<u32>,
 }
@@ -77,9 +75,9 @@ pub(super) struct Connects {
 impl Connects {
     pub(super) fn new() -> Self {
         Self {
-            requests: BTreeMap::new(),
-            by_text: BTreeMap::new(),
-            by_id: BTreeMap::new(),
+            requests: SortedMap::new(),
+            by_text: SortedMap::new(),
+            by_id: SortedMap::new(),
             last_number: 0,
             abandon_checks: Timers::new(),
         }

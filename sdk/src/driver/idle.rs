@@ -4,9 +4,7 @@
 //! application that reconnects right away can also reuse the path. This saves asking the server to
 //! introduce the two nodes again, which is a rate-limited request.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use meetpoint_proto::{NodeId, Timers};
+use meetpoint_proto::{NodeId, SortedMap, SortedSet, Timers};
 use web_time::{Duration, Instant};
 
 use crate::api::peer_ref::PeerKey;
@@ -29,9 +27,9 @@ pub(super) struct Idle {
 /// The paths to peers without a connection, until they are given up.
 #[derive(Debug)]
 pub(super) struct IdlePaths {
-    peers: BTreeMap<NodeId, Entry>,
+    peers: SortedMap<NodeId, Entry>,
     /// The peers by name and by ID. A name repeats if its node has restarted with another key.
-    index: BTreeSet<(PeerKey, NodeId)>,
+    index: SortedSet<(PeerKey, NodeId)>,
     ends: Timers<NodeId>,
 }
 
@@ -45,7 +43,7 @@ struct Entry {
 
 impl IdlePaths {
     pub(super) fn new() -> Self {
-        Self { peers: BTreeMap::new(), index: BTreeSet::new(), ends: Timers::new() }
+        Self { peers: SortedMap::new(), index: SortedSet::new(), ends: Timers::new() }
     }
 
     /// Adds an idle path. `name` is `None` if the path is already gone.

@@ -10,10 +10,9 @@
 //! If packets are going out but none are coming back, the path may be broken. Watching for this
 //! pattern detects a failure much sooner than QUIC or the periodic connectivity checks would.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meetpoint_proto::NodeId;
+use meetpoint_proto::{NodeId, SortedMap};
 
 use crate::socket::paths::PacketCounts;
 
@@ -62,7 +61,7 @@ struct Burst {
 /// The bursts of all peers that data flows to.
 #[derive(Debug, Default)]
 pub(crate) struct Usage {
-    bursts: BTreeMap<NodeId, Burst>,
+    bursts: SortedMap<NodeId, Burst>,
 }
 
 impl Usage {
@@ -72,13 +71,13 @@ impl Usage {
     }
 
     /// Compares the counts of all watched peers with those of the last reading.
-    pub(crate) fn read(&mut self, flows: &BTreeMap<NodeId, PacketCounts>) -> Vec<(NodeId, PathActivity)> {
+    pub(crate) fn read(&mut self, flows: &SortedMap<NodeId, PacketCounts>) -> Vec<(NodeId, PathActivity)> {
         self.bursts.retain(|peer, _| flows.contains_key(peer));
         let mut told = Vec::new();
-        for (peer, flow) in flows {
+        for (peer, flow) in flows.iter() {
             // The packet that began the burst is counted already.
             let seen = PacketCounts { sent: flow.sent.saturating_sub(1), ..*flow };
-            let burst = self.bursts.entry(*peer).or_insert(Burst { seen, ..Burst::default() });
+            let burst = self.bursts.get_or_insert(*peer, Burst { seen, ..Burst::default() });
             if burst.unheard > 0 && burst.unheard_at == Some(flow.received) {
                 told.push((*peer, PathActivity::StillUnheard));
             }
@@ -181,10 +180,10 @@ mod tests {
                         received: flow.received - received,
                         ..flow
                     };
-                    usage.read(&BTreeMap::from([(peer, before)]));
+                    usage.read(&SortedMap::from_iter([(peer, before)]));
                 }
                 told.extend(
-                    usage.read(&BTreeMap::from([(peer, flow)])).into_iter().map(|(_, told)| (at, told)),
+                    usage.read(&SortedMap::from_iter([(peer, flow)])).into_iter().map(|(_, told)| (at, told)),
                 );
             }
             assert_eq!(told, *expect, "case {number}");
@@ -200,8 +199,9 @@ mod tests {
             [(true, vec![(peer, Busy), (peer, Unheard)]), (false, vec![(peer, Unheard)])]
         {
             let mut usage = Usage::default();
-            let mut read =
-                |sent| usage.read(&BTreeMap::from([(peer, PacketCounts { sent, received: 0, has_data })]));
+            let mut read = |sent| {
+                usage.read(&SortedMap::from_iter([(peer, PacketCounts { sent, received: 0, has_data })]))
+            };
 
             assert_eq!(read(1), []);
             assert_eq!(read(3), expected);
@@ -211,12 +211,12 @@ mod tests {
     #[test]
     fn peer_that_is_gone_is_forgotten() {
         let mut usage = Usage::default();
-        usage.read(&BTreeMap::from([(
+        usage.read(&SortedMap::from_iter([(
             NodeId::from_bytes([1; 32]),
             PacketCounts { sent: 1, ..PacketCounts::default() },
         )]));
         assert!(usage.is_watching());
-        usage.read(&BTreeMap::new());
+        usage.read(&SortedMap::new());
         assert!(!usage.is_watching());
     }
 }

@@ -3,13 +3,12 @@
 //! Protocols are negotiated using ALPN (RFC 7301). A peer that does not support a protocol rejects
 //! the handshake, so no connection is established. All versions of Meetpoint behave this way.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use meetpoint_agent::Limit;
-use meetpoint_proto::NodeId;
+use meetpoint_proto::{NodeId, SortedMap};
 use parking_lot::Mutex;
 use quinn::{Connection, Endpoint, ServerConfig};
 use thiserror::Error;
@@ -55,7 +54,7 @@ pub enum ProtocolError {
 /// A peer's connection.
 pub(crate) type Accepted = (NodeId, Connection);
 
-type Queues = BTreeMap<Vec<u8>, Enqueue>;
+type Queues = SortedMap<Vec<u8>, Enqueue>;
 
 /// Puts a connection into the queue of one protocol.
 #[derive(Clone)]

@@ -17,7 +17,7 @@
 //!
 //! The table does not choose paths. The agent decides which path is best and when to switch.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -27,7 +27,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 pub(crate) use meetpoint_agent::SyntheticAddr;
 use meetpoint_agent::data_channel::DataChannelId;
 use meetpoint_agent::{Base, CandidatePair, Channel, DEFAULT_MAX_PEERS, Socket};
-use meetpoint_proto::{NodeId, addr};
+use meetpoint_proto::{NodeId, SortedMap, SortedSet, addr};
 use thiserror::Error;
 use tokio::sync::Notify;
 
@@ -92,9 +92,9 @@ pub(crate) struct PathTable {
     max_peers: usize,
     table: RwLock<Table>,
     /// The peers whose counters the driver is polling. This is locked after `table`.
-    watched: parking_lot::Mutex<BTreeSet<NodeId>>,
+    watched: parking_lot::Mutex<SortedSet<NodeId>>,
     /// Peers with a connection that is experiencing heavy packet loss.
-    lossy: parking_lot::Mutex<BTreeSet<NodeId>>,
+    lossy: parking_lot::Mutex<SortedSet<NodeId>>,
     /// Notified when data is sent to a peer that the driver is not watching.
     activity: Notify,
     /// Notified when a peer gains or loses its path, departs, or restarts.
@@ -370,13 +370,13 @@ impl PathTable {
     }
 
     /// Returns the packet counts of all watched peers.
-    pub(crate) fn packet_counts(&self) -> BTreeMap<NodeId, PacketCounts> {
+    pub(crate) fn packet_counts(&self) -> SortedMap<NodeId, PacketCounts> {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let table = self.table.read();
         let watched = self.watched.lock();
 
-        // Collecting into a `BTreeMap` would pull sorting code into the binary.
-        let mut counts = BTreeMap::new();
+        // Collecting into a `SortedMap` would pull sorting code into the binary.
+        let mut counts = SortedMap::new();
         for peer in watched.iter().filter_map(|id| table.peers.get(&SyntheticAddr::of(id))) {
             let has_data = peer.has_data.load(Ordering::Relaxed);
             counts.insert(
@@ -394,7 +394,7 @@ impl PathTable {
     }
 
     /// Returns the peers that were recorded as lossy since the last call.
-    pub(crate) fn take_lossy(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn take_lossy(&self) -> SortedSet<NodeId> {
         std::mem::take(&mut self.lossy.lock())
     }
 

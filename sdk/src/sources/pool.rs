@@ -1,13 +1,12 @@
 //! The pool of servers known to a node, along with the most recent failure for each.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use meetpoint_agent::ServerRank;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::Refusal;
-use meetpoint_proto::{ClusterSecret, Code, SeedAddr};
+use meetpoint_proto::{ClusterSecret, Code, SeedAddr, SortedMap};
 
 #[cfg(feature = "dns")]
 use super::{Dns, Watched};
@@ -186,7 +185,7 @@ pub(crate) struct Pool {
 struct Member {
     options: OpenOptions,
     /// The server's rank at each that names it: the user (`None`), or a source by its label. Empty once it was withdrawn.
-    named_by: BTreeMap<Option<String>, ServerRank>,
+    named_by: SortedMap<Option<String>, ServerRank>,
 }
 
 impl Member {
@@ -287,7 +286,7 @@ impl Pool {
             secrets: Arc::clone(&self.secrets),
             egress: Arc::clone(&self.egress),
         };
-        let mut named_by = BTreeMap::new();
+        let mut named_by = SortedMap::new();
         named_by.insert(server.source.clone(), server.rank);
         Member { options, named_by }
     }

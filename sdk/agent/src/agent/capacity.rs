@@ -3,10 +3,10 @@
 //! An attempt that fails for lack of capacity says nothing about the network. It is retried where
 //! that can help, and otherwise fails with an error that identifies the limit.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use meetpoint_proto::wire::{ClientMessage, Refusal};
-use meetpoint_proto::{Code, NodeId, TicketId};
+use meetpoint_proto::{Code, NodeId, SortedMap, SortedSet, TicketId};
 use web_time::{Duration, Instant};
 
 use super::Agent;
@@ -31,8 +31,8 @@ const OVERLOAD_HINT: &str = "the connection attempt timed out because this node 
 #[derive(Debug, Default)]
 pub(super) struct Tickets {
     /// The peer and the start time of each ticket.
-    active: BTreeMap<TicketId, (NodeId, Instant)>,
-    used: BTreeSet<TicketId>,
+    active: SortedMap<TicketId, (NodeId, Instant)>,
+    used: SortedSet<TicketId>,
     /// The entries of `used`, oldest first.
     used_order: VecDeque<TicketId>,
     /// When a timer last exceeded [`MAX_TIMER_LAG`].

@@ -19,7 +19,7 @@ use meetpoint_proto::wire::{
     MEMBER_RELAY_IP, Refusal, RevocationText, TicketOutcome,
 };
 use meetpoint_proto::{
-    Capability, Certificate, Code, NatBehavior, NodeId, NodeName, Revocation, TicketId, addr,
+    Capability, Certificate, Code, NatBehavior, NodeId, NodeName, Revocation, SortedSet, TicketId, addr,
 };
 use web_time::{Duration, Instant};
 
@@ -30,7 +30,6 @@ use crate::path::{
     self, Context, Input, Output as PathOutput, PathAgent, Plan, Reason, TicketKeys, TicketParams,
 };
 use crate::requests::Purpose;
-use crate::small::SmallSet;
 use crate::stun::{Datagram, Key};
 
 /// The delay before retrying a request that failed because the peer's certificate was expired or
@@ -114,9 +113,10 @@ impl Agent {
             return self.peers.get(&id)?.path.is_open().then_some(id);
         }
 
-        let first = (folded_name(name_or_id), NodeId::from_bytes([0; 32]));
-        let named = self.peer_names.range(&first..).take_while(|(name, _)| *name == first.0);
-        named
+        let name = folded_name(name_or_id);
+        let named = (name.clone(), NodeId::from_bytes([0; 32]))..=(name, NodeId::from_bytes([u8::MAX; 32]));
+        self.peer_names
+            .range(named)
             .map(|(_, id)| *id)
             .find(|id| self.peers.get(id).is_some_and(|peer| peer.is_present && peer.path.is_open()))
     }
@@ -187,7 +187,7 @@ impl Agent {
         };
 
         let id = certificate.node;
-        let peer = self.peers.entry(id).or_insert_with(|| Peer {
+        let peer = self.peers.get_or_insert_with(id, || Peer {
             name: certificate.name.clone(),
             verified: None,
             capabilities: Vec::new(),
@@ -350,7 +350,7 @@ impl Agent {
 
         if let Some(finished) = self.peers.get(&peer).filter(|peer| peer.path.is_finished()) {
             self.peer_names.remove(&(folded_name(finished.name.as_str()), peer));
-            self.budget.sockets.set_used(peer, SmallSet::default());
+            self.budget.sockets.set_used(peer, SortedSet::default());
             self.peers.remove(&peer);
             self.relays.release(now, peer);
             for number in self.requests.of_roaming(peer) {
@@ -516,7 +516,7 @@ impl Agent {
             return;
         }
 
-        if let Some(keep) = self.budget.sockets.close_unused(SmallSet::default()) {
+        if let Some(keep) = self.budget.sockets.close_unused(SortedSet::default()) {
             self.env.push(Output::CloseSockets { keep });
         }
     }

@@ -9,10 +9,8 @@
 //! wakes up, it refreshes its NAT mapping before notifying the server, so peers are not given an
 //! expired address.
 
-use std::collections::BTreeSet;
-
 use meetpoint_proto::wire::{ClientMessage, ServerMessage, StunAccess, TAKES_DORMANCY};
-use meetpoint_proto::{Mapping, NodeId};
+use meetpoint_proto::{Mapping, NodeId, SortedSet};
 use web_time::{Duration, Instant};
 
 use super::{Agent, Timer};
@@ -41,7 +39,7 @@ pub(super) struct PowerState {
     /// The access of a resting node.
     pub(super) stun: Option<StunAccess>,
     /// Peers from before the dormancy that the server has not named again.
-    unconfirmed: BTreeSet<NodeId>,
+    unconfirmed: SortedSet<NodeId>,
 }
 
 impl Agent {

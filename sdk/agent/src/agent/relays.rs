@@ -6,7 +6,7 @@
 
 use std::net::SocketAddr;
 
-use meetpoint_proto::{Mapping, NodeId};
+use meetpoint_proto::{Mapping, NodeId, SortedMap};
 use web_time::Instant;
 
 use super::{Agent, Peer};
@@ -14,7 +14,6 @@ use crate::api::{CandidatePair, Output, Socket, StreamId};
 use crate::path::{self, PathAgent};
 use crate::relay::{self, Demand, RelayEvent, RelaySet, Relays, Use};
 use crate::requests::Purpose;
-use crate::small::SmallMap;
 use crate::stun::{Class, Datagram, Method};
 
 impl Agent {
@@ -132,7 +131,7 @@ impl Agent {
 
     /// Computes how paths and requests depend on the allocations at one relay.
     fn relay_demand(&self, relays: &Relays) -> Demand {
-        let mut uses = SmallMap::default();
+        let mut uses = SortedMap::default();
         for id in relays.ids() {
             for Peer { path, .. } in self.peers.values().filter(|peer| peer.path.uses(id)) {
                 let usage = if path.depends_on(id) { Use::Needed } else { Use::Replaceable };

@@ -9,7 +9,6 @@
 //!
 //! This module is inactive while the control connection is open.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use meetpoint_proto::addr::{self, AddressClass};
@@ -19,14 +18,13 @@ use meetpoint_proto::meet::{
 use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::{Candidate, CandidateKind, CertificateText, Introduction};
 use meetpoint_proto::{
-    ClusterName, EffectiveNetwork, Evidence, NetworkClass, NodeId, PublicKey, Signature, TicketId,
+    ClusterName, EffectiveNetwork, Evidence, NetworkClass, NodeId, PublicKey, Signature, SortedMap, TicketId,
 };
 use web_time::{Duration, Instant};
 
 use super::{Agent, Peer, Timer};
 use crate::api::Output;
 use crate::env::millis;
-use crate::small::SmallMap;
 
 /// Introducers at once. More would hardly know other peers, and each costs a connection.
 const MAX_INTRODUCERS: usize = 4;
@@ -80,15 +78,15 @@ struct Given {
 /// This node's introducers, and the introductions that it has asked them for.
 #[derive(Debug, Default)]
 pub(super) struct Rendezvous {
-    introducers: BTreeMap<NodeId, State>,
+    introducers: SortedMap<NodeId, State>,
     /// Whether anybody can reach a peer, as the server has said.
-    classes: BTreeMap<NodeId, bool>,
+    classes: SortedMap<NodeId, bool>,
     /// This node's class, as the server has said.
     own_class: Option<(NetworkClass, Evidence)>,
     observed: Option<SocketAddr>,
-    given: SmallMap<TicketId, Given>,
-    by_introducer: SmallMap<NodeId, FixedWindow>,
-    by_peer: SmallMap<NodeId, FixedWindow>,
+    given: SortedMap<TicketId, Given>,
+    by_introducer: SortedMap<NodeId, FixedWindow>,
+    by_peer: SortedMap<NodeId, FixedWindow>,
 }
 
 impl Rendezvous {
@@ -122,7 +120,7 @@ impl Rendezvous {
 }
 
 /// Counts a half for `node`. Returns `false` if it has had `max` in its window. Drops the entries whose window has ended.
-fn spend(table: &mut SmallMap<NodeId, FixedWindow>, now: Instant, node: NodeId, max: u32) -> bool {
+fn spend(table: &mut SortedMap<NodeId, FixedWindow>, now: Instant, node: NodeId, max: u32) -> bool {
     table.retain(|_, window| window.is_open(now));
     table.get_or_insert(node, FixedWindow::new(max, RATE_WINDOW)).take(now).is_ok()
 }

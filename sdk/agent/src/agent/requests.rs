@@ -184,7 +184,7 @@ impl Agent {
             return self.env.push(Output::LimitReached(Limit::Peers));
         }
         let is_first = !self.repairs.contains_key(&peer);
-        let backoff = self.repairs.entry(peer).or_insert_with(|| Backoff::new(self.env.config.backoff));
+        let backoff = self.repairs.get_or_insert_with(peer, || Backoff::new(self.env.config.backoff));
         let delay = backoff.next_delay(&mut self.env.rng);
         let delay = delay.min(if is_first { MAX_FIRST_REPAIR_DELAY } else { MAX_REPAIR_DELAY });
         self.timers.set(Timer::Repair(peer), Some(now + delay));

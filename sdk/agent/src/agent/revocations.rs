@@ -4,9 +4,7 @@
 //! and covers every certificate that expires by then. A later expiry means that the peer has since
 //! rejoined. All times are Unix timestamps in seconds.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use meetpoint_proto::NodeId;
+use meetpoint_proto::{NodeId, SortedMap, SortedSet};
 
 /// The number of revocations above which expired ones are removed. If `max_peers` more are still
 /// in effect, the one that expires first is evicted.
@@ -15,14 +13,14 @@ const MAX_REVOKED_PEERS: usize = 1_024;
 /// The known revocations, indexed by peer and by expiry time.
 #[derive(Debug, Default)]
 pub(super) struct Revocations {
-    by_peer: BTreeMap<NodeId, u64>,
-    by_expiry: BTreeSet<(u64, NodeId)>,
+    by_peer: SortedMap<NodeId, u64>,
+    by_expiry: SortedSet<(u64, NodeId)>,
 }
 
 impl Revocations {
     /// Records a revocation, and returns whether it covers more than the peer's previous one.
     pub(super) fn insert(&mut self, peer: NodeId, until_unix_s: u64) -> bool {
-        let expiry = self.by_peer.entry(peer).or_default();
+        let expiry = self.by_peer.get_or_default(peer);
         let is_extended = until_unix_s > *expiry;
 
         self.by_expiry.remove(&(*expiry, peer));

@@ -143,14 +143,13 @@ impl Agent {
         verifier.begin_review();
 
         let mut expired = Vec::new();
-        for (id, peer) in &mut self.peers {
+        for (id, peer) in self.peers.iter_mut() {
             if peer.verified.take_if(|verified| !verifier.watch(now, verified.until_unix_s())).is_some() {
                 expired.push(*id);
             }
         }
-        let unlisted =
-            self.listed_until.extract_if(.., |_, until_unix_s| !verifier.watch(now, *until_unix_s));
-        for (id, _) in unlisted.collect::<Vec<_>>() {
+        let unlisted = self.listed_until.remove_where(|_, until_unix_s| !verifier.watch(now, *until_unix_s));
+        for (id, _) in unlisted {
             self.present.remove(&id);
             self.env.event(Event::PeerLeft { id, silent: true });
         }

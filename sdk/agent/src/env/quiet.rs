@@ -2,9 +2,8 @@
 
 use std::net::SocketAddr;
 
+use meetpoint_proto::SortedMap;
 use web_time::{Duration, Instant};
-
-use crate::small::SmallMap;
 
 /// How long a destination has to respond. This is enough for a STUN request or for hole punching.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,12 +17,12 @@ pub(crate) struct QuietPeriod {
     ipv6: bool,
     until: Instant,
     /// When each destination is muted, or `None` if it has responded.
-    muted_at: SmallMap<SocketAddr, Option<Instant>>,
+    muted_at: SortedMap<SocketAddr, Option<Instant>>,
 }
 
 impl QuietPeriod {
     pub(crate) fn new(ipv6: bool, until: Instant) -> Self {
-        Self { ipv6, until, muted_at: SmallMap::default() }
+        Self { ipv6, until, muted_at: SortedMap::default() }
     }
 
     /// Records an attempt to send to `to`, and returns whether the datagram must be dropped.

@@ -37,14 +37,13 @@ use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::wire::{ClientMessage, StunServer};
-use meetpoint_proto::{Allocator, Mapping, NatBehavior};
+use meetpoint_proto::{Allocator, Mapping, NatBehavior, SortedMap};
 use web_time::{Duration, Instant};
 
 use super::allocator;
 use crate::api::{Event, Output};
 use crate::env::{Env, whole_seconds};
 use crate::network::Network;
-use crate::small::SmallMap;
 use crate::stun::{self, Class, Datagram, TransactionId};
 
 /// When copies of a test's request are sent, counted from the first. Silence is an answer here, so
@@ -138,8 +137,8 @@ pub(crate) struct Discovery {
     local_port: Option<u16>,
     /// Further sockets asked for.
     more_sockets: usize,
-    running: SmallMap<Test, Running>,
-    outcomes: SmallMap<Test, Outcome>,
+    running: SortedMap<Test, Running>,
+    outcomes: SortedMap<Test, Outcome>,
     rtt: Option<Duration>,
     /// The address under which the internet sees the first socket, if a NAT has given it.
     external: Option<IpAddr>,
@@ -177,8 +176,8 @@ impl Discovery {
             phase: Phase::Done,
             local_port: None,
             more_sockets: 0,
-            running: SmallMap::default(),
-            outcomes: SmallMap::default(),
+            running: SortedMap::default(),
+            outcomes: SortedMap::default(),
             rtt: None,
             external: None,
             found: NatBehavior::default(),

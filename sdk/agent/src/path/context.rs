@@ -2,12 +2,12 @@
 //!
 //! The agent owns this context and passes it in on each call.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::wire::MEMBER_RELAY_IP;
-use meetpoint_proto::{NodeId, TicketId};
+use meetpoint_proto::{NodeId, SortedMap, SortedSet, TicketId};
 use rand_chacha::ChaCha20Rng;
 use web_time::{Duration, Instant};
 
@@ -17,7 +17,6 @@ use super::sockets::Sockets;
 use crate::api::{AllocationId, Base, CandidatePair};
 use crate::counters::Counters;
 use crate::network::Network;
-use crate::small::{SmallMap, SmallSet};
 use crate::stun::TransactionId;
 
 /// The number of unanswered checks to remember, in addition to [`ENTRIES_PER_PEER`].
@@ -89,7 +88,7 @@ pub(crate) struct SentCheck {
 /// The checks that may still be answered.
 #[derive(Debug, Default)]
 pub(crate) struct SentChecks {
-    checks: BTreeMap<TransactionId, SentCheck>,
+    checks: SortedMap<TransactionId, SentCheck>,
     order: VecDeque<TransactionId>,
     extra_capacity: usize,
 }
@@ -122,19 +121,19 @@ impl SentChecks {
 /// The relayed addresses that this node has, as far as paths use them.
 #[derive(Debug, Default)]
 pub(crate) struct Allocations {
-    pub(crate) granted: SmallMap<AllocationId, Allocation>,
+    pub(crate) granted: SortedMap<AllocationId, Allocation>,
     /// Pairs with a channel, in which data can go.
-    pub(crate) channels: BTreeSet<CandidatePair>,
+    pub(crate) channels: SortedSet<CandidatePair>,
     /// Where the server relays; none if it does not, or not for this cluster.
     pub(crate) servers: Vec<IpAddr>,
     /// The keys of the relays, by each of their addresses.
-    pub(crate) keys: SmallMap<IpAddr, IpAddr>,
+    pub(crate) keys: SortedMap<IpAddr, IpAddr>,
     /// The key of the relay for new pairs.
     pub(crate) home: Option<IpAddr>,
     /// The relay of each allocation.
-    pub(crate) relays: SmallMap<AllocationId, IpAddr>,
+    pub(crate) relays: SortedMap<AllocationId, IpAddr>,
     /// The allocations that are not at the relay for new pairs.
-    pub(crate) reserved: SmallSet<AllocationId>,
+    pub(crate) reserved: SortedSet<AllocationId>,
 }
 
 /// One allocation, as paths see it.

@@ -9,13 +9,12 @@
 //! way is called a *detour*. The detour is abandoned as soon as it stops responding or is no longer
 //! faster. Switching back costs nothing, because the selected pair is kept alive throughout.
 
-use meetpoint_proto::NodeId;
+use meetpoint_proto::{NodeId, SortedMap};
 use web_time::{Duration, Instant};
 
 use super::{Output, PathAgent, Timer};
 use crate::api::{Base, CandidatePair, Path};
 use crate::path::Context;
-use crate::small::SmallMap;
 use crate::synthetic::SyntheticAddr;
 
 /// Carriers that are measured at the same time. Others have their turn when one of these is silent.
@@ -62,7 +61,7 @@ impl Route {
 #[derive(Debug, Default)]
 pub(super) struct Detours {
     /// The routes, by carrier.
-    routes: SmallMap<NodeId, Route>,
+    routes: SortedMap<NodeId, Route>,
     taken: Option<NodeId>,
     after: Duration,
 }

@@ -4,10 +4,10 @@
 //! on checks. The limit in this module applies across all tickets, so a malicious server cannot
 //! make nodes flood an address by issuing many tickets with the same candidate.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use meetpoint_proto::rate::FixedWindow;
+use meetpoint_proto::{SortedMap, SortedSet};
 use web_time::{Duration, Instant};
 
 /// Shortest time between two checks to one address. RFC 8445, section 14.2 has 50 ms between any two of a checklist
@@ -30,8 +30,8 @@ struct Target {
 /// Limits the rate of checks to each address.
 #[derive(Debug, Default)]
 pub(super) struct Pacer {
-    targets: BTreeMap<SocketAddr, Target>,
-    by_age: BTreeSet<(Instant, SocketAddr)>,
+    targets: SortedMap<SocketAddr, Target>,
+    by_age: SortedSet<(Instant, SocketAddr)>,
     /// The number of addresses to remember in addition to [`MAX_TARGETS`].
     pub(super) extra_capacity: usize,
 }

@@ -22,12 +22,13 @@ mod standby;
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 
+use meetpoint_proto::SortedMap;
 use meetpoint_proto::addr;
 use web_time::{Duration, Instant};
 
 use super::detours::is_worth_switching;
 use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
-use crate::small::{SmallMap, SmallTimers};
+use crate::small::SmallTimers;
 use crate::stun::Avoidance;
 use avoidance::Penalty;
 use quality::Quality;
@@ -173,7 +174,7 @@ pub(super) struct Pairs {
     has_lower_id: bool,
     /// Whether data was lost over UDP, in which case only pairs over a stream are trusted.
     avoids_udp: bool,
-    valid: SmallMap<CandidatePair, ValidPair>,
+    valid: SortedMap<CandidatePair, ValidPair>,
     selected: Option<CandidatePair>,
     /// The path that was last reported to the owner.
     reported: Option<Path>,

@@ -15,12 +15,13 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
+use meetpoint_proto::SortedMap;
 use web_time::{Duration, Instant};
 
 use super::guesses::{Flow, Guesses};
 use super::plan::Plan;
 use crate::api::{CandidatePair, PathKind};
-use crate::small::{SmallMap, SmallTimers};
+use crate::small::SmallTimers;
 
 /// The intervals between checks to one target (a candidate pair under test). The first few are
 /// short because both nodes are still creating their NAT mappings. Later retries only compensate
@@ -109,7 +110,7 @@ pub(super) struct Punch {
     peer_reflexive_count: usize,
     /// The peer's addresses from the introduction and from later messages.
     advertised: Vec<SocketAddr>,
-    targets: SmallMap<CandidatePair, Target>,
+    targets: SortedMap<CandidatePair, Target>,
     /// The time of the next check to each target.
     due: SmallTimers<CandidatePair>,
     /// This node's strategy for reaching the peer.
@@ -154,7 +155,7 @@ impl Punch {
             checks_sent: 0,
             peer_reflexive_count: 0,
             advertised: Vec::new(),
-            targets: SmallMap::default(),
+            targets: SortedMap::default(),
             due: SmallTimers::default(),
             plan: Plan::Checks,
             has_sequential_ports: false,

@@ -4,12 +4,8 @@
 //! starts, port guessing never sends faster or uses more file descriptors than a single attempt
 //! would. The other attempts wait for their turn.
 
-use std::collections::BTreeMap;
-
-use meetpoint_proto::{NodeId, TicketId};
+use meetpoint_proto::{NodeId, SortedMap, SortedSet, TicketId};
 use web_time::{Duration, Instant};
-
-use crate::small::SmallSet;
 
 /// How long all sockets stay open once the peer was reached: it checks the one that it selects within that time.
 const SOCKET_LINGER_TIME: Duration = Duration::from_secs(7);
@@ -26,16 +22,16 @@ pub(crate) struct Sockets {
     guessing: Option<(NodeId, TicketId)>,
     /// The time from which another ticket may take over, although the current one is unfinished.
     pub(super) turn_ends_at: Option<Instant>,
-    open: SmallSet<u16>,
+    open: SortedSet<u16>,
     /// The sockets that each path uses. Paths that use none have no entry.
-    used: BTreeMap<NodeId, SmallSet<u16>>,
+    used: SortedMap<NodeId, SortedSet<u16>>,
     /// Whether `open` or `used` has changed since the unused sockets were last closed.
     has_changed: bool,
     /// Until then the peer may show which socket it selects.
     stay_open: Option<Instant>,
     next: u16,
     /// How often in a row a peer was not reached directly.
-    failed: BTreeMap<NodeId, u8>,
+    failed: SortedMap<NodeId, u8>,
 }
 
 impl Sockets {
@@ -73,7 +69,7 @@ impl Sockets {
                 self.failed.pop_first();
             }
 
-            let failed = self.failed.entry(peer).or_default();
+            let failed = self.failed.get_or_default(peer);
             *failed = failed.saturating_add(1);
         }
     }
@@ -105,7 +101,7 @@ impl Sockets {
     }
 
     /// Records the sockets that the path to `peer` uses.
-    pub(crate) fn set_used(&mut self, peer: NodeId, sockets: SmallSet<u16>) {
+    pub(crate) fn set_used(&mut self, peer: NodeId, sockets: SortedSet<u16>) {
         if sockets.is_empty() {
             self.has_changed |= self.used.remove(&peer).is_some();
         } else if self.used.get(&peer) != Some(&sockets) {
@@ -116,10 +112,10 @@ impl Sockets {
 
     /// Closes the sockets that no path uses, except for `reserved`. Returns the sockets that stay
     /// open, if any were closed.
-    pub(crate) fn close_unused(&mut self, reserved: SmallSet<u16>) -> Option<Vec<u16>> {
+    pub(crate) fn close_unused(&mut self, reserved: SortedSet<u16>) -> Option<Vec<u16>> {
         self.has_changed = !reserved.is_empty();
         let mut used = reserved;
-        used.extend(self.used.values().flat_map(SmallSet::iter).copied());
+        used.extend(self.used.values().flat_map(SortedSet::iter).copied());
 
         self.stay_open = None;
         if self.open.iter().all(|number| used.contains(number)) {

@@ -25,14 +25,13 @@
 //! introduction. No introduction is needed because an allocation follows its client to the new
 //! address (RFC 8016), and the relay's permissions are based on the IP address alone.
 
-use meetpoint_proto::TicketId;
+use meetpoint_proto::{SortedSet, TicketId};
 use web_time::{Duration, Instant};
 
 use super::context::Context;
 use super::pairs::{FAILOVER_THRESHOLD, MAPPING_CHECK_THRESHOLD};
 use super::{Output, PathAgent, Reason, Timer};
 use crate::api::{Base, CandidatePair, PathKind};
-use crate::small::SmallSet;
 
 /// Checks of each pair while data flows. A good pair survives with 25 % loss each way in 98 of 100 cases, and if not,
 /// it comes back with the peer's next check.
@@ -54,7 +53,7 @@ const MIN_REUSE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct PathValidation {
     /// Pairs that have not answered since.
-    silent: SmallSet<CandidatePair>,
+    silent: SortedSet<CandidatePair>,
     cause: Cause,
     since: Instant,
     ticket: TicketId,
@@ -168,7 +167,7 @@ impl PathAgent {
             return;
         }
         let Some(ticket) = self.keys.proven() else { return };
-        let mut silent: SmallSet<CandidatePair> = self.pairs.valid().collect();
+        let mut silent: SortedSet<CandidatePair> = self.pairs.valid().collect();
         let is_busy = self.pairs.is_busy(now);
         if let (Cause::Heard(heard), false) = (cause, is_busy) {
             // If the peer has moved, these are dead; pairs from another base are unaffected, and no data waits for them.

@@ -19,16 +19,15 @@ mod numbers;
 mod peers;
 mod responses;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 
-use meetpoint_proto::Timers;
 use meetpoint_proto::wire::StunAccess;
+use meetpoint_proto::{SortedMap, Timers};
 use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
-use crate::small::SmallMap;
 use crate::stun::{Credential, TransactionId, TurnRequest};
 use numbers::Numbers;
 use peers::Peer;
@@ -164,10 +163,10 @@ pub(crate) struct Client {
     ticket: Option<Vec<u8>>,
     /// Servers that have redirected the client.
     redirected_from: Vec<SocketAddr>,
-    transactions: SmallMap<TransactionId, Transaction>,
+    transactions: SortedMap<TransactionId, Transaction>,
     /// Requests for permissions and channels that are waiting for earlier ones to complete.
     queued: VecDeque<TurnRequest>,
-    peers: BTreeMap<SocketAddr, Peer>,
+    peers: SortedMap<SocketAddr, Peer>,
     numbers: Numbers,
     timers: Timers<Timer>,
     events: VecDeque<ClientEvent>,
@@ -199,9 +198,9 @@ impl Client {
             last_error: None,
             ticket: None,
             redirected_from: Vec::new(),
-            transactions: SmallMap::default(),
+            transactions: SortedMap::default(),
             queued: VecDeque::new(),
-            peers: BTreeMap::new(),
+            peers: SortedMap::new(),
             numbers: Numbers::default(),
             timers: Timers::default(),
             events: VecDeque::new(),

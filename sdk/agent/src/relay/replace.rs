@@ -20,13 +20,13 @@
 //! A replacement may use TCP or TLS only because the old allocation still held the UDP socket. The
 //! same procedure later moves it back to UDP.
 
+use meetpoint_proto::SortedMap;
 use web_time::{Duration, Instant};
 
 use super::client::Client;
 use super::{Context, RelayEvent, Relays, Udp};
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
-use crate::small::SmallMap;
 
 /// How often the state of a replacement is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -51,7 +51,7 @@ pub(crate) struct Demand {
     /// A path needs an allocation over a stream, because UDP drops its data.
     pub(crate) needs_stream: bool,
     /// The allocations that paths use.
-    pub(crate) uses: SmallMap<AllocationId, Use>,
+    pub(crate) uses: SortedMap<AllocationId, Use>,
 }
 
 /// How paths use an allocation.

@@ -8,6 +8,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use meetpoint_proto::SortedMap;
 use meetpoint_proto::wire::RelayRtt;
 use web_time::{Duration, Instant};
 
@@ -16,7 +17,6 @@ use super::dial::Dial;
 use crate::api::{Output, Socket, StreamId};
 use crate::env::Env;
 use crate::network::Network;
-use crate::small::SmallMap;
 use crate::stun::{self, Datagram, Observation, TransactionId};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(300);
@@ -43,11 +43,11 @@ struct Sample {
 struct Round {
     over_streams: bool,
     /// The relays that are measured over UDP.
-    targets: SmallMap<IpAddr, SocketAddr>,
+    targets: SortedMap<IpAddr, SocketAddr>,
     /// The relays that are measured over streams and have not responded yet.
-    dials: SmallMap<IpAddr, (Server, Dial)>,
+    dials: SortedMap<IpAddr, (Server, Dial)>,
     pending: Vec<Sample>,
-    rtts: SmallMap<IpAddr, Duration>,
+    rtts: SortedMap<IpAddr, Duration>,
     /// The address of the survey socket according to the previous response.
     last_observation: Option<Observation>,
     samples_left: u32,
@@ -79,7 +79,7 @@ impl Round {
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
     /// `None` for a relay that has not answered from this network. One that misses a round keeps its value.
-    rtts: SmallMap<IpAddr, Option<Duration>>,
+    rtts: SortedMap<IpAddr, Option<Duration>>,
     due_at: Option<Instant>,
     round: Option<Round>,
 }
@@ -109,10 +109,10 @@ impl Survey {
 
         let mut round = Round {
             over_streams,
-            targets: SmallMap::default(),
-            dials: SmallMap::default(),
+            targets: SortedMap::default(),
+            dials: SortedMap::default(),
             pending: Vec::new(),
-            rtts: SmallMap::default(),
+            rtts: SortedMap::default(),
             last_observation: None,
             samples_left: if over_streams { 0 } else { SAMPLES },
             next_at: if over_streams { now + STREAM_ROUND_TIMEOUT } else { now },

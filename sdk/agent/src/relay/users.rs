@@ -2,16 +2,14 @@
 //!
 //! A channel can have several users, because a new node may get the address of one that has left.
 
-use std::collections::BTreeMap;
-
-use meetpoint_proto::NodeId;
+use meetpoint_proto::{NodeId, SortedMap};
 
 use crate::api::CandidatePair;
 
 #[derive(Debug, Default)]
 pub(crate) struct ChannelUsers {
-    by_pair: BTreeMap<CandidatePair, Vec<NodeId>>,
-    by_peer: BTreeMap<NodeId, Vec<CandidatePair>>,
+    by_pair: SortedMap<CandidatePair, Vec<NodeId>>,
+    by_peer: SortedMap<NodeId, Vec<CandidatePair>>,
 }
 
 impl ChannelUsers {
@@ -20,10 +18,10 @@ impl ChannelUsers {
     }
 
     pub(super) fn insert(&mut self, peer: NodeId, pair: CandidatePair) {
-        let pairs = self.by_peer.entry(peer).or_default();
+        let pairs = self.by_peer.get_or_default(peer);
         if !pairs.contains(&pair) {
             pairs.push(pair);
-            self.by_pair.entry(pair).or_insert_with(|| Vec::with_capacity(1)).push(peer);
+            self.by_pair.get_or_insert_with(pair, || Vec::with_capacity(1)).push(peer);
         }
     }
 
@@ -46,7 +44,7 @@ impl ChannelUsers {
 }
 
 /// Removes one of a key's values, and returns whether it was the last.
-fn unlink<K: Ord, V: PartialEq>(map: &mut BTreeMap<K, Vec<V>>, key: &K, value: &V) -> bool {
+fn unlink<K: Ord, V: PartialEq>(map: &mut SortedMap<K, Vec<V>>, key: &K, value: &V) -> bool {
     let Some(values) = map.get_mut(key) else { return false };
 
     values.retain(|other| other != value);

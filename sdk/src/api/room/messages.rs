@@ -20,14 +20,14 @@ mod recipient;
 mod sending;
 mod wire;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
-use meetpoint_proto::NodeId;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::Refusal;
+use meetpoint_proto::{NodeId, SortedMap};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -57,11 +57,11 @@ pub(super) struct Messenger {
     stay_id: u64,
     entered_at: Instant,
     dialer: Dialer,
-    members: Mutex<BTreeMap<NodeId, Arc<RoomMember>>>,
-    mailboxes: Mutex<BTreeMap<Arc<str>, Arc<Mailbox>>>,
+    members: Mutex<SortedMap<NodeId, Arc<RoomMember>>>,
+    mailboxes: Mutex<SortedMap<Arc<str>, Arc<Mailbox>>>,
     /// Notified when `members` or `mailboxes` changes.
     changed: Notify,
-    recipients: Mutex<BTreeMap<NodeId, Arc<Recipient>>>,
+    recipients: Mutex<SortedMap<NodeId, Arc<Recipient>>>,
     /// The members that left before the first channel was opened. They may only be disconnected.
     early_departures: Mutex<VecDeque<(Instant, Arc<RoomMember>)>>,
     senders: receiving::Senders,
@@ -121,7 +121,7 @@ impl Messenger {
                 }
                 self.members.lock().insert(member.id, Arc::clone(&member));
                 if self.connects_in_advance() {
-                    recipients.entry(member.id).or_insert_with(|| sending::start(self, &member));
+                    recipients.get_or_insert_with(member.id, || sending::start(self, &member));
                 }
             }
             RoomEvent::Left(member) if self.mailboxes.lock().is_empty() => {
@@ -166,9 +166,9 @@ impl Messenger {
             return Err(MessageError::TooManyChannels);
         }
         let is_first = mailboxes.is_empty();
+        let name: Arc<str> = name.into();
         let mailbox = mailboxes
-            .entry(name.into())
-            .or_insert_with_key(|name| Arc::new(Mailbox::new(Arc::clone(name), self.leaving.clone())));
+            .get_or_insert_with(Arc::clone(&name), || Arc::new(Mailbox::new(name, self.leaving.clone())));
         let mailbox = Arc::clone(mailbox);
         drop(mailboxes);
 
@@ -179,8 +179,7 @@ impl Messenger {
             for (left_at, member) in self.early_departures.lock().drain(..) {
                 if left_at.elapsed() < queue::DELIVERY_TIMEOUT {
                     recipients
-                        .entry(member.id)
-                        .or_insert_with(|| sending::start(self, &member))
+                        .get_or_insert_with(member.id, || sending::start(self, &member))
                         .set_absent(left_at);
                 }
             }
@@ -208,7 +207,7 @@ impl Messenger {
                 return Err(MessageError::TooManyMembers(members.len() + 1));
             }
             for member in members.values() {
-                recipients.entry(member.id).or_insert_with(|| sending::start(self, member));
+                recipients.get_or_insert_with(member.id, || sending::start(self, member));
             }
             return Ok(recipients.values().cloned().collect());
         };
@@ -218,7 +217,7 @@ impl Messenger {
             Some(members.values().cloned().chain(known).find(|member| is_same_name(&member.name, to))?.id)
         });
         if let Some(member) = id.and_then(|id| members.get(&id)) {
-            recipients.entry(member.id).or_insert_with(|| sending::start(self, member));
+            recipients.get_or_insert_with(member.id, || sending::start(self, member));
         }
 
         let recipient = id.and_then(|id| recipients.get(&id)).cloned();
@@ -252,7 +251,7 @@ impl fmt::Debug for Messenger {
 }
 
 /// Selects the member that has been absent the longest, if there are too many.
-fn excess_absent(recipients: &BTreeMap<NodeId, Arc<Recipient>>) -> Option<NodeId> {
+fn excess_absent(recipients: &SortedMap<NodeId, Arc<Recipient>>) -> Option<NodeId> {
     let absent =
         recipients.iter().filter_map(|(id, recipient)| Some((recipient.state.lock().absent_since?, *id)));
 

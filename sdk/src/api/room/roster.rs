@@ -1,10 +1,10 @@
 //! Tracks the members of a room and queues a bounded number of events for each reader.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use meetpoint_agent::RoomNews;
-use meetpoint_proto::{NatBehavior, NodeId, wire};
+use meetpoint_proto::{NatBehavior, NodeId, SortedMap, wire};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -14,13 +14,13 @@ use super::{RoomError, RoomEvent, RoomMember};
 /// a room.
 const MAX_EVENTS: usize = 4_096;
 
-type Members = BTreeMap<NodeId, RoomMember>;
+type Members = SortedMap<NodeId, RoomMember>;
 
 #[derive(Debug, Default)]
 pub(super) struct Roster {
     pub(super) members: Members,
     /// The NAT behavior of members, learned from introductions.
-    pub(super) behaviors: BTreeMap<NodeId, NatBehavior>,
+    pub(super) behaviors: SortedMap<NodeId, NatBehavior>,
     pub(super) is_entered: bool,
     pub(super) error: Option<RoomError>,
     is_closed: bool,

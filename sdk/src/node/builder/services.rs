@@ -1,6 +1,8 @@
 //! Builder methods that register services and protocols before the node joins.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
+
+use meetpoint_proto::SortedSet;
 
 use super::Builder;
 use crate::api::default_protocol::DefaultProtocol;
@@ -51,8 +53,8 @@ impl Builder {
 /// The kinds of incoming connections that the application has declared.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Declarations {
-    services: BTreeSet<String>,
-    protocols: BTreeSet<String>,
+    services: SortedSet<String>,
+    protocols: SortedSet<String>,
     queues_connections: bool,
 }
 

@@ -1,10 +1,11 @@
 //! Dispatches each incoming datagram to either the application's queue or the queue of the WebRTC
 //! flow it belongs to.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use meetpoint_proto::SortedMap;
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::runtime::Handle;
@@ -46,7 +47,7 @@ pub(crate) struct Flows {
 #[derive(Debug, Default)]
 struct Queues {
     plain: Arc<Queue>,
-    flows: Mutex<BTreeMap<u8, Flow>>,
+    flows: Mutex<SortedMap<u8, Flow>>,
 }
 
 #[derive(Debug)]

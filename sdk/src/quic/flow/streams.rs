@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use meetpoint_proto::SortedMap;
+
 /// As with TCP, programs rely on being able to write this much before the peer starts to read.
 ///
 /// It must be at least an eighth of quinn's window, because quinn reports reads in such steps.
@@ -22,7 +24,7 @@ const MAX_ENTRIES: usize = 1 << 19;
 pub(super) struct Streams {
     quinn_window: u64,
     /// The streams whose final size is not known yet.
-    open: BTreeMap<u64, Stream>,
+    open: SortedMap<u64, Stream>,
     finished: Ranges,
     /// The sum of [`Stream::extra`].
     extra: u64,
@@ -122,7 +124,7 @@ impl Streams {
     }
 
     fn unfinished(&mut self, id: u64) -> Option<&mut Stream> {
-        (!self.finished.contains(position(id))).then(|| self.open.entry(id).or_default())
+        (!self.finished.contains(position(id))).then(|| self.open.get_or_default(id))
     }
 }
 

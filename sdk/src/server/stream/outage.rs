@@ -4,13 +4,13 @@
 //! to 5 s, and Firefox by up to a minute. Failed HTTP requests have no such penalty, so a page
 //! polls `/healthz` during an outage. Like the penalty, the state is shared by all its nodes.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use js_sys::{JSON, Promise};
 use meetpoint_io::time::{Instant, sleep, timeout};
 use meetpoint_io::web::{global, property, resolve};
+use meetpoint_proto::SortedMap;
 use parking_lot::Mutex;
 use wasm_bindgen::prelude::*;
 
@@ -29,7 +29,7 @@ const TRIAL_DELAY: Duration = Duration::from_secs(2);
 /// Whether a request has succeeded. A content security policy or a proxy may block all of them.
 static CAN_POLL: AtomicBool = AtomicBool::new(false);
 /// The recent failures of each server, by its URL.
-static FAILURES: Mutex<BTreeMap<String, Failures>> = Mutex::new(BTreeMap::new());
+static FAILURES: Mutex<SortedMap<String, Failures>> = Mutex::new(SortedMap::new());
 
 struct Failures {
     count: u32,

@@ -7,10 +7,9 @@
 //! left, the one that was released first is reassigned early, which current servers allow for
 //! nodes.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use meetpoint_proto::Timers;
+use meetpoint_proto::{SortedMap, Timers};
 use web_time::{Duration, Instant};
 
 const FIRST_CHANNEL: u16 = 0x4000;
@@ -25,7 +24,7 @@ const REUSE_DELAY: Duration = Duration::from_secs(900);
 pub(super) struct Numbers {
     /// The latest address of each number, starting at [`FIRST_CHANNEL`].
     remotes: Vec<SocketAddr>,
-    by_remote: BTreeMap<SocketAddr, u16>,
+    by_remote: SortedMap<SocketAddr, u16>,
     /// When each released number may be reassigned.
     released: Timers<u16>,
     in_use: usize,

@@ -109,7 +109,7 @@ impl Client {
             return None;
         }
 
-        let peer = self.peers.entry(remote).or_insert_with(|| Peer::new(now));
+        let peer = self.peers.get_or_insert_with(remote, || Peer::new(now));
         let Some(number) = self.numbers.assign(now, remote) else {
             report_full(env, now);
             self.handle_bind_failed(now, remote);

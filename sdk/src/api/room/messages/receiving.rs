@@ -1,6 +1,5 @@
 //! Accepts the connections of other members, and moves their messages into the mailboxes.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Once, Weak};
@@ -9,10 +8,10 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use meetpoint_io::time::timeout;
-use meetpoint_proto::NodeId;
 use meetpoint_proto::access::MAX_ROOM_NAME_BYTES;
 use meetpoint_proto::delivery::Inbox;
 use meetpoint_proto::wire::{MAX_ROOM_MEMBERS, MAX_ROOMS_PER_NODE};
+use meetpoint_proto::{NodeId, SortedMap};
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream};
 use tokio::io::{AsyncReadExt as _, BufReader};
@@ -113,13 +112,13 @@ async fn serve(dialer: Dialer, connection: Connection) {
 }
 
 /// What has arrived from each member. It outlives connections, in order to detect duplicates.
-pub(super) type Senders = Mutex<BTreeMap<NodeId, Sender>>;
+pub(super) type Senders = Mutex<SortedMap<NodeId, Sender>>;
 
 #[derive(Debug, Default)]
 pub(super) struct Sender {
     /// Canceled to close the member's connection when it opens a new one.
     replaced: CancellationToken,
-    channels: BTreeMap<Arc<str>, Arc<ChannelInbox>>,
+    channels: SortedMap<Arc<str>, Arc<ChannelInbox>>,
 }
 
 /// The progress of one queue of a sender. If it is forgotten, its successor has another `id`, so
@@ -175,12 +174,12 @@ impl Receiving<'_> {
     fn replace_previous_connection(&self) -> CancellationToken {
         let mut senders = self.messenger.senders.lock();
         if senders.len() >= MAX_ROOM_MEMBERS {
-            for (_, former) in senders.extract_if(.., |id, _| self.messenger.member(*id).is_none()) {
+            for (_, former) in senders.remove_where(|id, _| self.messenger.member(*id).is_none()) {
                 former.replaced.cancel();
             }
         }
 
-        let sender = senders.entry(self.connection.peer()).or_default();
+        let sender = senders.get_or_default(self.connection.peer());
         std::mem::take(&mut sender.replaced).cancel();
         sender.replaced.clone()
     }
@@ -241,9 +240,9 @@ impl Receiving<'_> {
         let new =
             || Arc::new(ChannelInbox { id: self.messenger.new_id(), queue_id, inbox: Mutex::default() });
         let mut senders = self.messenger.senders.lock();
-        let sender = senders.entry(self.connection.peer()).or_default();
+        let sender = senders.get_or_default(self.connection.peer());
 
-        let known = sender.channels.entry(Arc::clone(channel)).or_insert_with(new);
+        let known = sender.channels.get_or_insert_with(Arc::clone(channel), new);
         if known.queue_id != queue_id {
             *known = new();
         }

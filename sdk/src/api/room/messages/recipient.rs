@@ -4,10 +4,10 @@
 //! *absent*: it may have been removed, so nothing is sent to it, but its messages are kept in case
 //! it returns.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use meetpoint_proto::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -36,7 +36,7 @@ pub(super) struct State {
     /// The queue of each reliable channel, with the mailbox for its reports. None is ever removed.
     pub(super) queues: Vec<(Arc<Mailbox>, Queue)>,
     /// The newest unreliable message of each channel, while there is no connection.
-    datagrams: BTreeMap<Arc<str>, Bytes>,
+    datagrams: SortedMap<Arc<str>, Bytes>,
     pub(super) connection: Option<Connection>,
     /// The ID of the member's stay in the room, once it has responded.
     stay_id: Option<u64>,
@@ -54,7 +54,7 @@ impl Recipient {
         let state = State {
             member,
             queues: Vec::new(),
-            datagrams: BTreeMap::new(),
+            datagrams: SortedMap::new(),
             connection: None,
             stay_id: None,
             present_since: Instant::now(),

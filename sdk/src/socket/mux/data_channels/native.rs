@@ -7,7 +7,7 @@ mod session;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -17,6 +17,7 @@ use meetpoint_agent::data_channel::{
     DataChannelEnd, DataChannelEvent, DataChannelId, DataChannelSetup, Description,
 };
 use meetpoint_datachannel::{Identity, Parameters, is_dtls, is_ice, requested_ufrag};
+use meetpoint_proto::SortedMap;
 use meetpoint_proto::addr;
 use parking_lot::Mutex;
 use quinn::udp::RecvMeta;
@@ -164,7 +165,7 @@ struct Entry {
 /// Finds the channel of a datagram. The table is always locked before a session, and never after.
 #[derive(Debug, Default)]
 struct Table {
-    entries: BTreeMap<DataChannelId, Entry>,
+    entries: SortedMap<DataChannelId, Entry>,
     by_ufrag: HashMap<String, DataChannelId>,
     /// Channels can share an address, so that a page cannot cut off another one by claiming it.
     by_addr: HashMap<SocketAddr, Vec<DataChannelId>>,

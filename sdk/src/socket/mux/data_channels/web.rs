@@ -3,7 +3,6 @@
 //! Messages are sent and received synchronously. One task per channel performs the browser's
 //! asynchronous negotiation, and reports its progress to the driver.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,6 +16,7 @@ use meetpoint_agent::data_channel::{
 };
 use meetpoint_io::time::{Instant, sleep};
 use meetpoint_io::web::{self, Listener, property};
+use meetpoint_proto::SortedMap;
 use parking_lot::Mutex;
 use quinn::udp::RecvMeta;
 use tokio::sync::{Notify, mpsc};
@@ -45,7 +45,7 @@ const OFFER_DELAY: Duration = Duration::from_millis(15);
 
 /// The open and connecting channels of a page.
 #[derive(Default)]
-pub(crate) struct DataChannels(Mutex<BTreeMap<DataChannelId, Entry>>);
+pub(crate) struct DataChannels(Mutex<SortedMap<DataChannelId, Entry>>);
 
 struct Entry {
     rtc: Option<Rtc>,
