@@ -139,6 +139,8 @@ impl EventQueue {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use meetpoint_proto::access::Attributes;
 
     use super::*;
