@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Duration;
 
+use clap::Parser;
 use meetpoint_bench::engine::Span;
 use meetpoint_bench::joins::{self, JoinsArgs};
 use meetpoint_bench::turn::Credentials;
@@ -82,24 +83,20 @@ fn a_changed_byte_is_noticed() {
 /// All nodes join, stay, and come back after a restart; otherwise the run returns an error.
 #[test]
 fn joins_are_measured() {
+    #[derive(Parser)]
+    struct CommandLine {
+        #[command(flatten)]
+        args: JoinsArgs,
+    }
+
     let data = tempfile::tempdir().unwrap();
+    let words = "joins --tls --nodes 20 --rate 200 --hold 0.1".split(' ');
     let args = JoinsArgs {
-        progress: false,
-        followers: 0,
-        spare_leader: false,
-        processes: 1,
-        load_process: false,
-        settle: 0,
-        import: false,
-        passes: false,
-        nodes: 20,
-        rate: 200.0,
-        tls: true,
-        hold: 0.1,
         meetpoint: Some(binary::meetpoint().to_owned()),
-        meetpoint_arg: vec![],
         data: Some(data.path().to_owned()),
+        ..CommandLine::parse_from(words).args
     };
+
     joins::run(&args).unwrap();
     let args = JoinsArgs { passes: true, ..args };
     joins::run(&args).unwrap();
