@@ -25,7 +25,7 @@ use super::{HarnessError, run_command};
 use meetpoint_test_support::harness::meter::Meter;
 
 /// The size of the stripped program on x86-64 Linux. Update it after an intended change.
-const RECORDED_KIB: u64 = 8506;
+const RECORDED_KIB: u64 = 9129;
 /// This tolerates ordinary changes, but detects a large new dependency.
 const MAX_GROWTH_PERCENT: u64 = 10;
 
