@@ -5,7 +5,9 @@ use std::ops::RangeInclusive;
 use std::{fmt, iter, mem};
 
 /// The maximum length of a chunk, which bounds the entries that an insertion or removal moves.
-const MAX_CHUNK_LEN: usize = 64;
+///
+/// Shorter chunks slow down large maps, as the `scale` benchmark of the broker shows.
+const MAX_CHUNK_LEN: usize = 256;
 
 /// An ordered map. The [module documentation](super) explains when to use it.
 ///
@@ -322,7 +324,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(32))]
 
         #[test]
-        fn behaves_like_a_btree_map(steps in vec((0..500_u16, 0..1_000_u16, any::<u8>()), 0..2_000)) {
+        fn behaves_like_a_btree_map(steps in vec((0..1_000_u16, 0..4_000_u16, any::<u8>()), 0..4_000)) {
             let mut map = SortedMap::new();
             let mut model = BTreeMap::new();
 
@@ -336,9 +338,9 @@ mod tests {
                         let expected: Vec<_> = model.extract_if(.., |_, other| *other < value).collect();
                         assert_eq!(map.remove_where(|_, other| *other < value), expected);
                     }
-                    2..50 => assert_eq!(map.pop_first(), model.pop_first()),
-                    50..150 => assert_eq!(map.remove(&key), model.remove(&key)),
-                    150..250 => assert_eq!(map.get_or_insert(key, value), model.entry(key).or_insert(value)),
+                    2..100 => assert_eq!(map.pop_first(), model.pop_first()),
+                    100..300 => assert_eq!(map.remove(&key), model.remove(&key)),
+                    300..500 => assert_eq!(map.get_or_insert(key, value), model.entry(key).or_insert(value)),
                     _ => assert_eq!(map.insert(key, value), model.insert(key, value)),
                 }
 
