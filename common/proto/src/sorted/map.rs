@@ -357,6 +357,19 @@ mod tests {
     }
 
     #[test]
+    fn a_full_chunk_splits_for_an_insertion_at_any_position() {
+        let full: SortedMap<_, _> = (0..MAX_CHUNK_LEN).map(|index| (2 * index + 1, false)).collect();
+
+        for position in 0..=MAX_CHUNK_LEN {
+            let mut map = full.clone();
+            assert!(*map.get_or_insert(2 * position, true));
+
+            assert_eq!(map.chunks.len(), 2);
+            assert_eq!(map.values().position(|&is_new| is_new), Some(position));
+        }
+    }
+
+    #[test]
     fn removing_most_entries_releases_their_memory() {
         let mut map: SortedMap<u32, ()> = (0..10_000).map(|key| (key, ())).collect();
         for key in (0..10_000).filter(|key| key % 32 != 0) {
