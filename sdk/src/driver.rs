@@ -164,7 +164,7 @@ pub(crate) struct Driver {
 
 impl Driver {
     pub(crate) fn new(parts: Parts, acceptor: Acceptor, tasks: Tasks) -> Self {
-        let transports = Transports::new(parts.stun.max_capacity());
+        let transports = Transports::new();
         let port_mapping = PortMapping::start(&parts, &tasks);
         let meet = Meet::new(&parts.quic, acceptor, parts.cancel.child_token(), &tasks);
 

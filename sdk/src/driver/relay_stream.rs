@@ -32,8 +32,11 @@ pub(crate) enum StreamEvent {
     Opened(StreamId),
     /// The stream has ended, or never opened.
     Closed(StreamId),
-    /// The relay said something.
-    Frame { stream: StreamId, server: SocketAddr, bytes: Box<[u8]>, received: Instant },
+    /// One read has completed these frames for the agent.
+    ///
+    /// Tokio lets a task pass only 128 events through a channel before it yields to all others. With
+    /// one event per frame, a hub's connections would send faster than it reads the responses.
+    Frames { stream: StreamId, server: SocketAddr, frames: Vec<Box<[u8]>>, received: Instant },
 }
 
 /// Everything a stream's task is made of.
@@ -87,13 +90,23 @@ async fn write(mut frames: frame_queue::Receiver, mut writer: impl AsyncWrite + 
 async fn read(task: &StreamTask, mut reader: impl AsyncRead + Unpin) -> io::Result<()> {
     let mut buffer = Vec::with_capacity(READ_BUFFER_LEN);
     while reader.read_buf(&mut buffer).await? > 0 {
-        take_frames(task, &mut buffer).await?;
+        let frames = take_frames(task, &mut buffer)?;
+        if frames.is_empty() {
+            continue;
+        }
+
+        let event =
+            StreamEvent::Frames { stream: task.stream, server: task.to, frames, received: Instant::now() };
+        if task.events.send(event).await.is_err() {
+            break;
+        }
     }
     Ok(())
 }
 
-/// Takes the whole frames off the front of what was read.
-async fn take_frames(task: &StreamTask, buffer: &mut Vec<u8>) -> io::Result<()> {
+/// Removes the complete frames from `buffer`. Passes QUIC's packets on, and returns the others.
+fn take_frames(task: &StreamTask, buffer: &mut Vec<u8>) -> io::Result<Vec<Box<[u8]>>> {
+    let mut frames = Vec::new();
     let mut at = 0;
     loop {
         let rest = &buffer[at..];
@@ -102,20 +115,14 @@ async fn take_frames(task: &StreamTask, buffer: &mut Vec<u8>) -> io::Result<()> 
         if len > MAX_FRAME_LEN {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "relay frame is too large"));
         }
+
         let Some(frame) = rest.get(..len) else { break };
         if !task.mux.take_frame(task.stream, task.to, frame) {
-            let event = StreamEvent::Frame {
-                stream: task.stream,
-                server: task.to,
-                bytes: frame.into(),
-                received: Instant::now(),
-            };
-            if task.events.send(event).await.is_err() {
-                return Ok(());
-            }
+            frames.push(frame.into());
         }
         at += len;
     }
+
     buffer.drain(..at);
-    Ok(())
+    Ok(frames)
 }

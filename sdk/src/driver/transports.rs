@@ -18,6 +18,9 @@ use crate::socket::demux::StunDatagram;
 use crate::socket::mux::data_channels::Report;
 use crate::socket::paths::SyntheticAddr;
 
+/// The number of reads from relay streams that can wait for the driver. Reading then pauses.
+const STREAM_QUEUE: usize = 256;
+
 /// An event of the [`Transports`].
 pub(super) enum TransportEvent {
     /// A datagram has arrived on the probe socket or the survey socket.
@@ -49,9 +52,9 @@ pub(super) struct Transports {
 }
 
 impl Transports {
-    pub(super) fn new(stream_capacity: usize) -> Self {
+    pub(super) fn new() -> Self {
         let (probe_sender, probe_datagrams) = mpsc::channel(STUN_BATCH);
-        let (stream_sender, stream_events) = mpsc::channel(stream_capacity);
+        let (stream_sender, stream_events) = mpsc::channel(STREAM_QUEUE);
         let (data_channel_sender, data_channel_reports) = mpsc::channel(STUN_BATCH);
 
         Self {
@@ -145,8 +148,10 @@ impl Driver {
                 self.parts.mux.streams().close(stream);
                 self.feed(Input::Stream { stream, open: false });
             }
-            StreamEvent::Frame { stream, server, bytes, received } => {
-                self.feed_datagram(Socket::Stream(stream), received, server, &bytes);
+            StreamEvent::Frames { stream, server, frames, received } => {
+                for frame in frames {
+                    self.feed_datagram(Socket::Stream(stream), received, server, &frame);
+                }
             }
         }
     }
