@@ -37,6 +37,8 @@ pub(super) struct Stream {
     seed: Option<usize>,
     to_server: Duration,
     to_node: Duration,
+    /// How long the node's frames wait in a queue.
+    backlog: Duration,
 }
 
 /// The server's relay sockets and the streams.
@@ -121,7 +123,16 @@ impl World {
         }
 
         let opened = self.now + self.stream_one_way(node, seed) * if tls { 4 } else { 2 };
-        let entry = Stream { node, stream, tls, to, seed, to_server: opened, to_node: opened };
+        let entry = Stream {
+            node,
+            stream,
+            tls,
+            to,
+            seed,
+            to_server: opened,
+            to_node: opened,
+            backlog: Duration::ZERO,
+        };
         self.relaying.streams.insert(source, entry);
         self.push_at(opened, Arrival::StreamOpened { node, stream });
     }
@@ -155,7 +166,7 @@ impl World {
         let delay = self.stream_one_way(node, seed) + self.jitter();
         let Some(source) = self.stream_of(node, stream) else { return };
         let Some(entry) = self.relaying.streams.get_mut(&source) else { return };
-        entry.to_server = entry.to_server.max(self.now + delay);
+        entry.to_server = entry.to_server.max(self.now + entry.backlog + delay);
         let (at, listener) = (entry.to_server, STREAM_LISTENERS[usize::from(entry.tls)].0);
         let arrival = match seed {
             Some(seed) => Arrival::AtSeed { seed, listener, from: source, port: STREAM_PORTS[0], payload },
@@ -284,6 +295,20 @@ impl World {
         let streams = self.relaying.streams.values().map(|entry| (entry.node, entry.stream));
         for (node, stream) in streams.collect::<Vec<(usize, StreamId)>>() {
             self.close_stream(node, stream);
+        }
+    }
+
+    /// Holds back what a node sends on its open streams until `duration` has passed.
+    pub fn stall_streams(&mut self, node: usize, duration: Duration) {
+        for entry in self.relaying.streams.values_mut().filter(|entry| entry.node == node) {
+            entry.to_server = entry.to_server.max(self.now + duration);
+        }
+    }
+
+    /// Delays each frame that a node sends on its open streams from now on.
+    pub fn congest_streams(&mut self, node: usize, backlog: Duration) {
+        for entry in self.relaying.streams.values_mut().filter(|entry| entry.node == node) {
+            entry.backlog = backlog;
         }
     }
 

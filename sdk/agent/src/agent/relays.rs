@@ -10,7 +10,7 @@ use meetpoint_proto::{Mapping, NodeId, SortedMap};
 use web_time::Instant;
 
 use super::{Agent, Peer};
-use crate::api::{CandidatePair, Output, Socket, StreamId};
+use crate::api::{Base, CandidatePair, Output, Socket, StreamId};
 use crate::path::{self, PathAgent};
 use crate::relay::{self, Demand, RelayEvent, RelaySet, Relays, Use};
 use crate::requests::Purpose;
@@ -322,8 +322,20 @@ impl Agent {
 
         match datagram.class() {
             Class::Request => self.handle_check(now, pair, &datagram),
-            Class::Success | Class::Error => self.handle_check_response(now, pair, &datagram),
+            Class::Success | Class::Error => {
+                self.record_relay_progress(now, pair, &datagram);
+                self.handle_check_response(now, pair, &datagram);
+            }
             Class::Indication => self.handle_signal(now, pair, &datagram),
+        }
+    }
+
+    /// Notes that an allocation works, if the response is for a check that was sent through it.
+    fn record_relay_progress(&mut self, now: Instant, pair: CandidatePair, response: &Datagram<'_>) {
+        if let Base::Relay(id) = pair.base
+            && self.budget.sent.get(&response.id()).is_some_and(|sent| sent.to == pair)
+        {
+            self.with_relays(now, |relays, cx| relays.for_allocation(id).on_check_response(now, cx.env, id));
         }
     }
 }

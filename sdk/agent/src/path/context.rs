@@ -79,7 +79,7 @@ impl Budget {
 pub(crate) struct SentCheck {
     pub(crate) peer: NodeId,
     pub(super) ticket: TicketId,
-    pub(super) to: CandidatePair,
+    pub(crate) to: CandidatePair,
     pub(super) at: Instant,
     /// The check is a probe for a [black hole](super::black_hole).
     pub(super) is_padded: bool,

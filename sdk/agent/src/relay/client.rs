@@ -155,6 +155,8 @@ pub(crate) struct Client {
     is_silent: bool,
     /// When the server last responded.
     last_response: Option<Instant>,
+    /// When a response last showed that the stream carries data in both directions.
+    last_progress: Option<Instant>,
     /// The shortest round-trip time measured so far.
     round_trip: Option<Duration>,
     /// The error code that closed the allocation, or [`TIMED_OUT`].
@@ -194,6 +196,7 @@ impl Client {
             is_unanswered: false,
             is_silent: false,
             last_response: None,
+            last_progress: None,
             round_trip: None,
             last_error: None,
             ticket: None,
@@ -351,7 +354,10 @@ impl Client {
         }
 
         self.timers.set(Timer::Silence, Some(now + timeout));
-        if self.is_granted() {
+        if self.is_stream() {
+            // Another request would only wait behind one that is already pending.
+            self.probe(env, now);
+        } else if self.is_granted() {
             self.start_request(env, now, TurnRequest::Refresh(REQUESTED_LIFETIME), 0);
         }
     }
@@ -361,6 +367,14 @@ impl Client {
         let elapsed = now.saturating_duration_since(started);
         self.round_trip = Some(self.round_trip.map_or(elapsed, |known| known.min(elapsed)));
         self.last_response = Some(now);
+
+        self.record_progress(now);
+    }
+
+    /// Records a response from the server or from a peer. On a congested stream, the client's own
+    /// requests can wait for seconds while such responses keep arriving.
+    pub(crate) fn record_progress(&mut self, now: Instant) {
+        self.last_progress = Some(now);
 
         self.timers.set(Timer::Silence, None);
         if std::mem::take(&mut self.is_silent) {

@@ -7,6 +7,8 @@
 //! * If the relay does not confirm an allocation within about a second, the allocation is
 //!   considered unresponsive and another one is requested over a new stream. The unresponsive
 //!   allocation stays in use until it has been [replaced](super::replace), in case it recovers.
+//!   An allocation with many peers gets more time, and on a stream, the response of any peer counts
+//!   as a confirmation.
 //! * Streams that have not connected are redialed every few seconds rather than waiting for TCP's
 //!   retransmission timers. The agent also tries the next relay, if there is one.
 //! * If the relay cannot be reached, the node retries after one second. If the relay rejects the
@@ -24,6 +26,10 @@ const HURRY_TIME: Duration = Duration::from_secs(120);
 /// How long a relay may take to respond, in addition to two round trips. A request over UDP is
 /// sent three times within it.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(750);
+/// How much longer the relay may take for each 100 peer addresses of an allocation.
+const MARGIN_PER_100_ADDRESSES: Duration = Duration::from_millis(100);
+/// The upper bound of that margin, which lets a replacement start before the request times out.
+const MAX_REPLACEMENT_MARGIN: Duration = Duration::from_secs(6);
 /// The time between two races of streams, in addition to four round trips. Every transport has
 /// started by then.
 const REDIAL_MARGIN: Duration = Duration::from_secs(2);
@@ -82,7 +88,18 @@ impl Relays {
         let control_trip = self.control_trip();
         for client in self.clients.values_mut() {
             let trip = client.round_trip().unwrap_or(control_trip);
-            client.verify(env, now, RESPONSE_MARGIN + 2 * trip);
+            client.verify(env, now, RESPONSE_MARGIN + 2 * trip + replacement_margin(client));
+        }
+    }
+
+    /// Handles a peer's response to a check that was sent through this allocation.
+    pub(crate) fn on_check_response(&mut self, now: Instant, env: &mut Env, id: AllocationId) {
+        let Some(client) = self.clients.get_mut(&id).filter(|client| client.is_stream()) else { return };
+
+        let was_silent = client.is_silent();
+        client.record_progress(now);
+        if was_silent {
+            self.process_client_events(now, env);
         }
     }
 
@@ -161,4 +178,11 @@ impl Relays {
         }
         self.events.push_back(RelayEvent::Candidates);
     }
+}
+
+/// Returns how much longer to wait for an allocation because of the cost of replacing it. Each peer
+/// would need a new introduction, which takes far longer for a hub than waiting out a short stall.
+fn replacement_margin(client: &Client) -> Duration {
+    let hundreds = u32::try_from(client.address_count() / 100).unwrap_or(u32::MAX);
+    MARGIN_PER_100_ADDRESSES.saturating_mul(hundreds).min(MAX_REPLACEMENT_MARGIN)
 }

@@ -13,7 +13,8 @@ use web_time::{Duration, Instant};
 
 use super::peers::{PEER_RETRY_DELAY, PERMISSION_REFRESH_INTERVAL, report_full};
 use super::{
-    Client, ClientEvent, FIRST_RTO, Phase, REFUSED_RETRY_DELAY, RETRY_DELAY, TIMED_OUT, Transaction,
+    Client, ClientEvent, FIRST_RTO, Phase, REFUSED_RETRY_DELAY, RETRY_DELAY, STREAM_TIMEOUT, TIMED_OUT,
+    Transaction,
 };
 use crate::api::{Limit, Output};
 use crate::env::Env;
@@ -213,6 +214,10 @@ impl Client {
                 self.probe(env, now);
             }
             (TurnRequest::Refresh(_), _) if self.phase == Phase::Closing => self.phase = Phase::Closed,
+            // The stream is slow rather than broken. Closing it would disconnect all of its peers.
+            (TurnRequest::Refresh(_), TIMED_OUT) if self.is_granted() && self.is_congested(now) => {
+                self.probe(env, now);
+            }
             // The allocation is gone, and a new one can be requested immediately.
             (TurnRequest::Follow { .. }, 405 | 437) | (TurnRequest::Refresh(_), 437) => {
                 self.fail(Duration::ZERO);
@@ -237,6 +242,11 @@ impl Client {
         }
 
         self.last_error = self.is_closed().then_some(code);
+    }
+
+    /// Returns whether the stream has made progress while a request was timing out.
+    fn is_congested(&self, now: Instant) -> bool {
+        self.is_stream() && self.last_progress.is_some_and(|at| now < at + STREAM_TIMEOUT)
     }
 
     /// Returns whether the relay responded with an error, as opposed to being unreachable.

@@ -391,6 +391,24 @@ fn a_stream_has_no_ticket() {
     }
 }
 
+#[test]
+fn a_refresh_that_times_out_only_closes_a_stream_without_progress() {
+    let mut rig = Rig::new(RelayLimits::default());
+    let mut client = rig.client(access(1, 3600));
+    rig.carry(&mut client);
+    client.access.socket = Socket::Stream(StreamId(1));
+    client.ticket = None;
+
+    client.probe(&mut rig.env, rig.now);
+    client.record_progress(rig.now + STREAM_TIMEOUT / 2);
+    client.handle_timeout(&mut rig.env, rig.now + STREAM_TIMEOUT);
+    assert_eq!(client.poll_event(), None);
+    assert_eq!(rig.unsent(), 2);
+
+    client.handle_timeout(&mut rig.env, rig.now + 2 * STREAM_TIMEOUT);
+    assert_eq!(client.poll_event(), Some(ClientEvent::Failed { retry: RETRY_DELAY }));
+}
+
 /// A client that has answered the challenge of its server and waits for its allocation.
 fn asking(rig: &mut Rig, access: Access) -> (Client, TransactionId) {
     let mut client = rig.client(access);

@@ -10,27 +10,35 @@ fn describe(world: &World, device: usize) -> String {
     format!("device {device} at {:?}, joined: {is_joined}, {:?}, {counters:?}", world.now(), world.violations)
 }
 
-/// Connects all devices to node 0, and checks that data still arrives after idle periods.
-fn serve_devices(middlebox: MiddleboxKind, sites_without_udp: &[usize]) {
+/// Adds a device, and waits until it has connected to node 0.
+fn connect_device(world: &mut World) {
+    let host = 1 + world.nodes.len() as u8;
+    let node = world.add_node(1, IpAddr::from([10, 0, 2, host]), 24, SigningKey::from_bytes(&[host; 32]));
+    let peer = world.nodes[0].name.clone();
+    world.input(node, Input::Connect { request: REQUEST, peer, wait: true });
+
+    let has_ended = |world: &World| world.nodes[node].ended.contains_key(&REQUEST);
+    assert!(world.run_until(world.now() + Duration::from_secs(20), has_ended), "{}", describe(world, node));
+    assert!(world.nodes[node].ended[&REQUEST].is_ok(), "device {node}: {:?}", world.nodes[node].ended);
+}
+
+/// Returns a world in which `devices` nodes have connected to node 0.
+fn hub(middlebox: MiddleboxKind, sites_without_udp: &[usize], devices: u8) -> World {
     let mut world = world(1, 0, [middlebox; 2]);
     world.set_cluster_admitting_relayed();
     for &site in sites_without_udp {
         world.block_udp(site, true);
     }
 
-    for host in 3..3 + DEVICES {
-        let node = world.add_node(1, IpAddr::from([10, 0, 2, host]), 24, SigningKey::from_bytes(&[host; 32]));
-        let peer = world.nodes[0].name.clone();
-        world.input(node, Input::Connect { request: REQUEST, peer, wait: true });
-
-        let has_ended = |world: &World| world.nodes[node].ended.contains_key(&REQUEST);
-        assert!(
-            world.run_until(world.now() + Duration::from_secs(20), has_ended),
-            "{}",
-            describe(&world, node)
-        );
-        assert!(world.nodes[node].ended[&REQUEST].is_ok(), "device {node}: {:?}", world.nodes[node].ended);
+    for _ in 0..devices {
+        connect_device(&mut world);
     }
+    world
+}
+
+/// Checks that data still arrives after idle periods.
+fn serve_devices(middlebox: MiddleboxKind, sites_without_udp: &[usize]) {
+    let mut world = hub(middlebox, sites_without_udp, DEVICES);
 
     for idle_s in [70, 240] {
         world.run_until(world.now() + Duration::from_secs(idle_s), |_| false);
@@ -62,4 +70,48 @@ fn devices_without_udp() {
 #[test]
 fn symmetric_nats() {
     serve_devices(SYMMETRIC, &[]);
+}
+
+fn pause_ms(world: &mut World, millis: u64) {
+    world.run_until(world.now() + Duration::from_millis(millis), |_| false);
+}
+
+/// Makes the hub verify its allocation, by connecting to another node.
+fn verify_allocation(world: &mut World, request: u32) {
+    let peer = world.nodes[1].name.clone();
+    world.input(0, Input::Connect { request, peer, wait: true });
+}
+
+fn has_replaced_allocation(world: &World) -> bool {
+    finish(world);
+    world.nodes[0].agent.counters().allocations > 1
+}
+
+#[test]
+fn a_large_hub_waits_out_stalls_that_make_a_small_one_replace_its_allocation() {
+    for (devices, is_replaced) in [(2, true), (150, false)] {
+        let mut world = hub(RESTRICTED, &[0], devices);
+
+        // A busy hub verifies its allocation once a second, so the stalls begin at various phases.
+        for round in 0..20 {
+            pause_ms(&mut world, 3_000 + 50 * u64::from(round));
+            world.stall_streams(0, Duration::from_millis(1_100));
+            verify_allocation(&mut world, round);
+        }
+
+        assert_eq!(has_replaced_allocation(&world), is_replaced, "{devices} devices");
+    }
+}
+
+#[test]
+fn a_hub_keeps_a_congested_stream_while_its_peers_respond() {
+    let mut world = hub(RESTRICTED, &[0], DEVICES);
+    for tenths in 1..=15 {
+        world.congest_streams(0, Duration::from_millis(100) * tenths);
+        pause_ms(&mut world, 1_000);
+    }
+
+    verify_allocation(&mut world, REQUEST);
+    pause_ms(&mut world, 10_000);
+    assert!(!has_replaced_allocation(&world));
 }
