@@ -30,6 +30,9 @@ pub struct HubArgs {
     /// The numbers of peers at which `relayed` measures the hub, in ascending order.
     #[arg(long, value_delimiter = ',', value_name = "COUNT", default_value = "1000,5000")]
     pub relayed_peers: Vec<usize>,
+    /// The number of peers that are connected when the server stops responding in `stall`.
+    #[arg(long, value_name = "COUNT", default_value_t = 2_500)]
+    pub stall_peers: usize,
     /// The number of clients that upload 2 MB and go idle in `upload`.
     #[arg(long, value_name = "COUNT", default_value_t = 400)]
     pub upload_peers: usize,
@@ -39,7 +42,7 @@ pub struct HubArgs {
     /// The number of nodes that join and leave in `churn`.
     #[arg(long, value_name = "COUNT", default_value_t = 50_000)]
     pub churn_peers: usize,
-    /// How long peers are idle before `idle` and `relayed` start measuring.
+    /// How long peers are idle before `idle`, `relayed` and `stall` start measuring.
     ///
     /// The default is longer than the minute for which a new path keeps its relay on standby.
     #[arg(long, value_name = "SECONDS", default_value_t = 65)]
@@ -70,6 +73,8 @@ pub enum Scenario {
     Idle,
     /// The same for a hub whose network blocks UDP.
     Relayed,
+    /// How many connections of such a hub survive if the server freezes while more peers join.
+    Stall,
     /// The upload speed before and after many clients have uploaded data and gone idle.
     Upload,
     /// The time until all peers have reconnected after the hub was killed and restarted.
@@ -120,7 +125,8 @@ fn measure(
     rows: &mut Vec<Series>,
 ) -> Result<(), HarnessError> {
     eprintln!("{scenario:?} with {}", contestant.name());
-    let hub_nat = if scenario == Scenario::Relayed { NatKind::UdpBlocked } else { NatKind::PortRestricted };
+    let is_relayed = matches!(scenario, Scenario::Relayed | Scenario::Stall);
+    let hub_nat = if is_relayed { NatKind::UdpBlocked } else { NatKind::PortRestricted };
     let mut rig = if scenario == Scenario::Upload {
         Rig::new(contestant, hub_nat, scenarios::UPLOAD_SITES, Some(scenarios::UPLOAD_ROUND_TRIP))?
     } else {
@@ -130,6 +136,7 @@ fn measure(
     let outcome = match scenario {
         Scenario::Idle => scenarios::idle(&mut rig, &args.idle_peers, args),
         Scenario::Relayed => scenarios::idle(&mut rig, &args.relayed_peers, args),
+        Scenario::Stall => scenarios::stall(&mut rig, args),
         Scenario::Upload => scenarios::upload(&mut rig, args.upload_peers),
         Scenario::Restart => scenarios::restart(&mut rig, args.restart_peers),
         Scenario::Churn => scenarios::churn(&mut rig, args.churn_peers),

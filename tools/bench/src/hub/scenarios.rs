@@ -5,6 +5,8 @@ use std::{fs, thread};
 
 use meetpoint_test_support::harness::meter::Meter;
 use meetpoint_test_support::hub_load::{Worker, broadcast, distribute};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 use super::HubArgs;
 use super::rig::{Rig, start_hub};
@@ -28,6 +30,10 @@ const JOIN_BATCH: usize = 500;
 
 /// No more peers are started if the machine has less memory available than this.
 const MIN_AVAILABLE_KIB: u64 = 3 << 20;
+
+/// The server freezes this long after the last batch of peers has started to join.
+const STALL_DELAY: Duration = Duration::from_secs(2);
+const STALL_TIME: Duration = Duration::from_millis(2_500);
 
 const CHURN_SAMPLES: usize = 10;
 
@@ -70,6 +76,39 @@ pub(super) fn idle(rig: &mut Rig, sizes: &[usize], args: &HubArgs) -> Result<(),
             break;
         }
     }
+    Ok(())
+}
+
+/// Freezes the server while a batch of peers joins, and then tests every connection.
+pub(super) fn stall(rig: &mut Rig, args: &HubArgs) -> Result<(), HarnessError> {
+    let server = Pid::from_raw(rig.server.id().cast_signed());
+    let mut connected = 0;
+    grow(rig, &mut connected, args.stall_peers);
+
+    let size = connected + JOIN_BATCH;
+    let started = Instant::now();
+    let freezer = thread::spawn(move || {
+        thread::sleep(STALL_DELAY);
+        kill(server, Signal::SIGSTOP)?;
+        thread::sleep(STALL_TIME);
+        kill(server, Signal::SIGCONT)
+    });
+    grow(rig, &mut connected, size);
+    let join_time = started.elapsed();
+
+    let frozen = freezer.join().expect("no panic");
+    frozen.map_err(|error| HarnessError::Unexpected(format!("failed to freeze the server: {error}")))?;
+
+    thread::sleep(Duration::from_secs(args.settle));
+    let pings = broadcast(&mut rig.sites, "ping");
+    rig.note(format_args!("requests after the stall: {pings}"));
+
+    let figures = vec![
+        figure("connected", connected as f64, 0),
+        figure("still responding", pings.responses.len() as f64, 0),
+        figure("last batch, s", join_time.as_secs_f64(), 0),
+    ];
+    rig.record(size, figures);
     Ok(())
 }
 
