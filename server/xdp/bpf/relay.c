@@ -179,6 +179,8 @@ INLINE u16 read_sum(struct xdp_md *frame, u32 offset, u64 len) {
             break;
         // All bits are set if the payload goes on behind this chunk. Older verifiers follow a mask, but not every comparison.
         last |= (SUM_CHUNK_LEN - 1 - last) >> 63;
+        // Linux 6.12 only accepts the length if the compiler keeps the mask.
+        OPAQUE(last);
         xdp_load_bytes(frame, offset + start, chunk, (last & (SUM_CHUNK_LEN - 1)) + 1);
         sum = csum_diff(0, 0, chunk, sizeof(chunk), sum);
     }
@@ -314,15 +316,15 @@ INLINE long write_ip(struct xdp_md *frame, const struct flow *out, u32 udp_len) 
     return store(frame, sizeof(struct ethernet), &ip, sizeof(ip));
 }
 
-// Replaces the headers in front of the payload.
-INLINE int rewrite(struct xdp_md *frame, const struct datagram *in, const struct rule *rule) {
+// Replaces the headers in front of the payload. `sum` is the payload's checksum.
+INLINE int rewrite(struct xdp_md *frame, const struct datagram *in, const struct rule *rule, u16 sum) {
     const struct flow *out = &rule->out;
     u32 len = udp_len(out, in->payload_len), udp_offset = sizeof(struct ethernet) + ip_header_len(out);
     struct { struct udp udp; struct channel_header channel; } head = {
         {out->source_port, out->destination_port, swap16(len), 0},
         {out->channel, out->channel ? swap16(in->payload_len) : 0},
     };
-    u16 checksum = ~fold(headers_sum(out, &head.udp, &head.channel) + payload_sum(frame, in));
+    u16 checksum = ~fold(headers_sum(out, &head.udp, &head.channel) + sum);
     head.udp.checksum = checksum ? checksum : 0xFFFF;
 
     struct ethernet ethernet = {.type = swap16(out->version == IPV4 ? ETHER_IPV4 : ETHER_IPV6)};
@@ -367,11 +369,17 @@ SECTION("xdp.frags") int meetpoint_relay(struct xdp_md *frame) {
     // machine translates addresses or ports, or if the destination is reached through a tunnel.
     if (!last_slot->is_seen[~last->direction & 1] || !can_send(frame, &in, last))
         return XDP_PASS;
+
+    // If the sum were computed after the following branches, Linux 6.18 without CAP_PERFMON would
+    // verify it for each of their combinations, and exceed its limit on instructions.
+    u64 sum = payload_sum(frame, &in);
+    OPAQUE(sum);
+
     u64 now_ns = ktime_get_coarse_ns();
     if (!allows(first_slot, now_ns, in.payload_len) || (is_inside && !allows(last_slot, now_ns, in.payload_len)))
         return XDP_PASS;
 
-    int action = rewrite(frame, &in, last);
+    int action = rewrite(frame, &in, last, sum);
     if (action == XDP_TX) {
         count(first_slot, first->direction, in.payload_len);
         if (is_inside)
