@@ -74,6 +74,8 @@ fn creates_a_token(admin: &mut Operator) -> String {
     admin.page.press("Escape");
     admin.sees("tbody", "0 of 5");
     admin.page.until("document.activeElement.innerText === 'Create token'");
+    // The browser restores the focus before it fires the event that removes the dialog.
+    admin.page.until("!document.querySelector('dialog')");
     assert!(!word(&admin.page.eval("document.documentElement.outerHTML")).contains(&secret));
     secret
 }
