@@ -34,8 +34,8 @@ pub(crate) enum StreamEvent {
     Closed(StreamId),
     /// One read has completed these frames for the agent.
     ///
-    /// Tokio lets a task pass only 128 events through a channel before it yields to all others. With
-    /// one event per frame, a hub's connections would send faster than it reads the responses.
+    /// Tokio lets a task pass only 128 events through a channel before it yields to all others.
+    /// With one event per frame, a hub would retransmit faster than it reads the responses.
     Frames { stream: StreamId, server: SocketAddr, frames: Vec<Box<[u8]>>, received: Instant },
 }
 
