@@ -50,6 +50,6 @@ pub enum StartError {
     )]
     NotPermitted,
     /// Anything else, with the kernel's reason.
-    #[error("failed to load the XDP program (tested on Linux 6.1, 6.12, 6.18 and 7.3): {0}")]
+    #[error("failed to load the XDP program (tested on Linux 6.1, 6.12 and 6.18): {0}")]
     Refused(String),
 }
