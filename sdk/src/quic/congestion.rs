@@ -97,6 +97,7 @@ pub(super) struct Signals {
     sent: Notify,
     activity: Notify,
     heavy_loss: Notify,
+    rtt_inflated: Notify,
     acknowledged: watch::Sender<Option<Instant>>,
 }
 
@@ -129,6 +130,16 @@ impl Signals {
     /// Returns whether QUIC's round-trip estimate is still inflated by an outage.
     pub(super) fn is_rtt_inflated(&self) -> bool {
         self.is_rtt_inflated.load(Relaxed)
+    }
+
+    /// Waits until an outage or a pause has inflated the round-trip estimate. For one task only.
+    pub(super) async fn rtt_inflated(&self) {
+        loop {
+            self.rtt_inflated.notified().await;
+            if self.is_rtt_inflated() {
+                return;
+            }
+        }
     }
 
     /// Waits until a packet has been sent since this last returned. For one task only.
@@ -269,7 +280,11 @@ impl Controller for PathController {
         self.in_flight = in_flight;
         self.handshake.on_end_acks(in_flight);
         self.stale_rtt.on_end_acks();
-        self.signals.is_rtt_inflated.store(self.stale_rtt.is_inflated(), Relaxed);
+
+        let is_inflated = self.stale_rtt.is_inflated();
+        if !self.signals.is_rtt_inflated.swap(is_inflated, Relaxed) && is_inflated {
+            self.signals.rtt_inflated.notify_one();
+        }
         if self.loss.review(now) {
             self.signals.heavy_loss.notify_one();
         }

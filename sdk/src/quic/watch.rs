@@ -73,7 +73,7 @@ pub(super) fn lost(
     }
 }
 
-/// Restarts the flow of data after each change of the path.
+/// Restarts the flow of data after each change of the path, and after each pause.
 async fn follow(
     paths: &PathTable,
     peer: &NodeId,
@@ -83,7 +83,8 @@ async fn follow(
     let mut last_used = route;
     // The traffic up to the last time the path was known to work, or `None` after an outage.
     let mut settled = route.map(|_| Traffic { stream_frames: 0, ..Traffic::of(connection) });
-    route = paths.wait_for_route_change(peer, route).await;
+    let mut has_changed = false;
+
     loop {
         if let Some(new) = route
             && last_used.replace(new).is_some_and(|old| !is_same_path(old, new))
@@ -94,19 +95,34 @@ async fn follow(
         let resuming = async {
             if route.is_none() {
                 settled = None;
-            } else if settled.is_none_or(|before| Traffic::of(connection).has_data_since(before)) {
+                return std::future::pending().await;
+            }
+
+            if has_changed && settled.is_none_or(|before| Traffic::of(connection).has_data_since(before)) {
                 // Idle connections are skipped, because hundreds of probes would slow down the new
                 // path enough to cause yet another change.
                 let traffic = Traffic::of(connection);
                 resume(connection).await;
                 settled = Some(traffic);
             }
-            std::future::pending::<Infallible>().await
+
+            resume_after_pauses(connection).await
         };
         route = tokio::select! {
             never = resuming => match never {},
             route = paths.wait_for_route_change(peer, route) => route,
         };
+        has_changed = true;
+    }
+}
+
+/// Corrects the round-trip estimate whenever either process, or a relay, has been frozen. QUIC
+/// counts the whole pause as one round trip, and would wait several times as long after any loss.
+async fn resume_after_pauses(connection: &Connection) -> Infallible {
+    let signals = Signals::of(connection);
+    loop {
+        signals.rtt_inflated().await;
+        resume(connection).await;
     }
 }
 
@@ -143,7 +159,7 @@ fn is_same_path(old: Route, new: Route) -> bool {
     }
 }
 
-/// Probes a new path until QUIC has recovered from the loss of the old one.
+/// Probes the path until QUIC has recovered from an outage.
 ///
 /// An acknowledged probe shows QUIC which packets were lost. The first probes may be lost too,
 /// because the peer finds its end of the path a little later. Further probes give QUIC the samples
