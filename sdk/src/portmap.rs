@@ -6,10 +6,10 @@
 //! the node has a public address. All three protocols are tried concurrently, but only one is used
 //! to create the mapping.
 //!
-//! The mapping is renewed halfway through its lifetime and is recreated immediately if the router
-//! loses it. The mapping is deleted when the node leaves, when the cluster becomes PRIVATE, or when
-//! the machine switches to a different router. If the router is unreachable at that point, the
-//! mapping is left to expire.
+//! The mapping is renewed halfway through its lifetime and is checked once a minute, so that it is
+//! recreated if the router loses it. The mapping is deleted when the node leaves, when the cluster
+//! becomes PRIVATE, or when the machine switches to a different router. If the router is
+//! unreachable at that point, the mapping is left to expire.
 //!
 //! The router's response is not trusted blindly. The server first checks that the mapped IP address
 //! matches the one the node is connecting from. It then sends a test packet (a *dial-back*) through
@@ -47,9 +47,10 @@ const RENEWAL_INTERVAL_RANGE: (Duration, Duration) = (Duration::from_secs(2), Du
 /// The first delay between two attempts without a mapping; each next one is twice as long. After a power cut the router starts together
 /// with the machine, and answers later.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(15);
-/// The longest such delay for a router that has made a mapping before: it may be restarting.
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
-/// The longest such delay for a router that has never made one: somebody may switch port mapping on. An attempt takes two kilobytes.
+/// How often the router is asked whether it still has the mapping. This is also the longest delay
+/// between attempts with a router that has made a mapping before, because it may be restarting.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The longest delay for a router that has never made one: somebody may switch port mapping on. An attempt takes two kilobytes.
 const MAX_RARE_RETRY_DELAY: Duration = Duration::from_secs(30 * 60);
 /// How long a request for a mapping may take, by each protocol.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -154,11 +155,11 @@ impl Lease {
         (lifetime / 2).clamp(RENEWAL_INTERVAL_RANGE.0, RENEWAL_INTERVAL_RANGE.1)
     }
 
-    /// Waits until the router has lost its mappings. Never returns for UPnP, which does not report that.
+    /// Waits until the router has lost its mappings.
     async fn lost(&mut self) {
         match self {
             Self::Pmp(lease) => lease.lost().await,
-            Self::Upnp(_) => std::future::pending().await,
+            Self::Upnp(lease) => lease.lost().await,
         }
     }
 
@@ -243,7 +244,7 @@ impl Task {
             };
             let goes_on = match found {
                 Ok(lease) => {
-                    retry = Retry::new(MAX_RETRY_DELAY);
+                    retry = Retry::new(CHECK_INTERVAL);
                     self.keep(lease).await
                 }
                 Err(error) => {
@@ -346,7 +347,7 @@ mod tests {
 
     #[test]
     fn a_router_that_starts_late_is_asked_again_within_seconds_and_then_ever_less_often() {
-        for (max, minutes) in [(MAX_RETRY_DELAY, 5), (MAX_RARE_RETRY_DELAY, 30)] {
+        for (max, minutes) in [(CHECK_INTERVAL, 5), (MAX_RARE_RETRY_DELAY, 30)] {
             let mut retry = Retry::new(max);
             let delays: Vec<u64> = (0..9).map(|_| retry.next_delay().as_secs()).collect();
             assert_eq!(delays[..4], [15, 30, 60, 120]);

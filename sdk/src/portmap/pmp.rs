@@ -18,6 +18,7 @@ use thiserror::Error;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use super::CHECK_INTERVAL;
 use super::messages::{
     self, Epoch, HELLO, Header, MAP, MAX_LEN, Mapped, Nonce, Protocol, UNSUPPORTED_VERSION,
 };
@@ -35,8 +36,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(1_750);
 /// How long a router that has answered by NAT-PMP may take to answer by PCP. If it knows both, it answers to both at
 /// once.
 const PCP_TIMEOUT: Duration = Duration::from_millis(100);
-/// How often a router is asked whether it has restarted. It takes 36 bytes or less, on the link only.
-const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The minimum time between two checks, however many announcements arrive.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

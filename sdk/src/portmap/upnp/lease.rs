@@ -3,10 +3,15 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{Router, UpnpError};
+use tokio::time::{sleep, timeout};
+
+use super::{Router, UpnpError, external};
+use crate::portmap::{CHECK_INTERVAL, REQUEST_TIMEOUT};
 
 /// The mapping's description, which the router shows its owner.
 const DESCRIPTION: &str = "meetpoint";
+/// The error `NoSuchEntryInArray`, which means that the router does not have the mapping.
+const NO_SUCH_ENTRY: u16 = 714;
 /// A lease without an end.
 const PERMANENT: u32 = 0;
 /// The maximum number of requests for one mapping. Each is adjusted to the previous error.
@@ -79,10 +84,40 @@ impl Lease {
         self.add().await
     }
 
+    /// Waits until the router has lost the mapping or has another address. UPnP does not announce a
+    /// restart to its clients, so this polls.
+    pub(in crate::portmap) async fn lost(&self) {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+
+            // A silent router may be restarting. Its next response will show that.
+            if timeout(REQUEST_TIMEOUT, self.is_lost()).await == Ok(true) {
+                return;
+            }
+        }
+    }
+
+    pub(super) async fn is_lost(&self) -> bool {
+        // Some routers cannot look up a mapping, and reject the request with another error.
+        if matches!(self.call("GetSpecificPortMappingEntry").await, Err(UpnpError::Refused(NO_SUCH_ENTRY))) {
+            return true;
+        }
+
+        // This also fails if the router's service has restarted on another port.
+        let response = self.router.call("GetExternalIPAddress", &[]).await;
+        response.ok().and_then(|response| external(&response)) != Some(self.router.external)
+    }
+
     pub(in crate::portmap) async fn remove(self) -> Result<(), UpnpError> {
+        self.call("DeletePortMapping").await?;
+        Ok(())
+    }
+
+    /// Calls an action that refers to this mapping.
+    async fn call(&self, action: &str) -> Result<String, UpnpError> {
         let port = self.terms.external.to_string();
         let arguments = [("NewRemoteHost", ""), ("NewExternalPort", &*port), ("NewProtocol", "UDP")];
-        self.router.call("DeletePortMapping", &arguments).await.map(|_| ())
+        self.router.call(action, &arguments).await
     }
 
     async fn add(&mut self) -> Result<(), UpnpError> {

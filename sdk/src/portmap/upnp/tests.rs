@@ -49,13 +49,14 @@ impl Model {
             format!("<NewConnectionStatus>{status}</NewConnectionStatus>")
         } else if request.contains("#GetExternalIPAddress\"") {
             format!("<NewExternalIPAddress>{external}</NewExternalIPAddress>")
+        } else if request.contains("#GetSpecificPortMappingEntry\"") {
+            if !self.mappings.contains_key(&(value("NewExternalPort").parse().unwrap(), number)) {
+                return fault(714);
+            }
+            String::new()
         } else if request.contains("#AddPortMapping\"") {
             if let Some(code) = self.refusals.pop_front() {
-                let error = format!("<u:errorCode x=\"1\">{code}</u:errorCode>");
-                return (
-                    500,
-                    format!("<s:Envelope><s:Body><s:Fault>{error}</s:Fault></s:Body></s:Envelope>"),
-                );
+                return fault(code);
             }
             let number_of = |name: &str| value(name).parse::<u32>().unwrap();
             let mapping = (
@@ -72,6 +73,11 @@ impl Model {
         };
         (200, format!("<s:Envelope><s:Body><u:Response>{result}</u:Response></s:Body></s:Envelope>"))
     }
+}
+
+fn fault(code: u16) -> (u16, String) {
+    let error = format!("<u:errorCode x=\"1\">{code}</u:errorCode>");
+    (500, format!("<s:Envelope><s:Body><s:Fault>{error}</s:Fault></s:Body></s:Envelope>"))
 }
 
 async fn read_request(stream: &mut TcpStream) -> String {
@@ -130,6 +136,22 @@ async fn the_connected_service_maps_the_port() {
         lease.remove().await.unwrap();
         assert!(model.lock().mappings.is_empty(), "{case}");
     }
+}
+
+#[tokio::test]
+async fn a_restart_or_a_new_address_loses_the_mapping() {
+    let (model, place) = start(Model { services: vec![("Connected", "20.0.0.1")], ..Model::default() }).await;
+    let router = Router::at(&Arc::default(), &place).await.unwrap();
+    let mut lease = Lease::ask(router, 4_000, LEASE).await.unwrap();
+    assert!(!lease.is_lost().await);
+
+    model.lock().mappings.clear();
+    assert!(lease.is_lost().await);
+    lease.renew().await.unwrap();
+    assert!(!lease.is_lost().await);
+
+    model.lock().services[0].1 = "20.0.0.2";
+    assert!(lease.is_lost().await);
 }
 
 /// Each case: the errors that the router gives first, and whether the port is then the node's own and the lease permanent;
