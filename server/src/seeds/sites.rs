@@ -60,20 +60,31 @@ pub(crate) struct Sites {
 struct Machine {
     ips: Vec<IpAddr>,
     uplinks: Vec<IpAddr>,
-    /// The IPv4 subnets that the machine is attached to, excluding loopback.
+    /// The IPv4 subnets for which the machine appears to be the gateway, such as Docker's bridges.
     networks: Vec<RangeInclusive<Ipv4Addr>>,
 }
 
 impl Machine {
     fn read() -> Self {
         let subnet = |interface: Interface| match interface.addr {
-            IfAddr::V4(v4) if !v4.ip.is_loopback() => Some((v4.ip & v4.netmask)..=(v4.ip | !v4.netmask)),
+            IfAddr::V4(v4) if !v4.ip.is_loopback() => gateway_subnet(v4.ip, v4.netmask),
             IfAddr::V4(_) | IfAddr::V6(_) => None,
         };
         let networks = if_addrs::get_if_addrs().into_iter().flatten().filter_map(subnet).collect();
 
         Self { ips: machine_ips(), uplinks: uplink_ips(&[]), networks }
     }
+}
+
+/// Returns the subnet of `ip` if that is its first or last host address, as a gateway's is by
+/// convention. In any other subnet, such as a cloud's private network, the other machines reach the
+/// internet from an address that this one does not know.
+fn gateway_subnet(ip: Ipv4Addr, netmask: Ipv4Addr) -> Option<RangeInclusive<Ipv4Addr>> {
+    let first = ip & netmask;
+    let last = ip | !netmask;
+
+    let is_gateway = ip.to_bits() - first.to_bits() == 1 || last.to_bits() - ip.to_bits() == 1;
+    is_gateway.then_some(first..=last)
 }
 
 impl Sites {
