@@ -13,6 +13,7 @@ pub(crate) mod default_protocol;
 mod dial_queue;
 pub(crate) mod dialer;
 pub(crate) mod event;
+pub(crate) mod explain;
 pub(crate) mod lease;
 pub(crate) mod lifetime;
 pub(crate) mod pass;
@@ -23,6 +24,8 @@ pub(crate) mod protocol;
 pub(crate) mod room;
 pub(crate) mod service;
 pub(crate) mod shared;
+mod standing;
+pub(crate) mod state;
 mod supervisor;
 pub(crate) mod undelivered;
 #[cfg(feature = "webrtc")]

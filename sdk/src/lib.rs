@@ -281,6 +281,7 @@ pub mod events {
     pub use meetpoint_proto::{EffectiveNetwork, Evidence, NetworkClass, Reachability};
 
     pub use crate::api::event::{Classification, Event, Events, Peer};
+    pub use crate::api::state::{NodeState, ServerState};
 }
 
 /// Messages between the members of a [`Room`].

@@ -19,6 +19,7 @@ use crate::api::default_protocol::DefaultProtocol;
 use crate::api::dialer::Dialer;
 use crate::api::event::{Classification, Events, Peer};
 use crate::api::shared::Shared;
+use crate::api::state::NodeState;
 use crate::driver::Stage;
 use crate::node::addons::Addons;
 use crate::node::builder::Registered;
@@ -202,6 +203,34 @@ impl Node {
         self.context.cluster.as_str()
     }
 
+    /// Returns a watch channel with this node's connection to the server, the cluster's effective
+    /// network, and the node's reachability and NAT.
+    ///
+    /// The channel always holds the latest state, so you cannot fall behind. It closes after the
+    /// node has shut down, which makes `changed` and `wait_for` return an error. As with any watch
+    /// channel, drop a borrowed value promptly, because it blocks the node's next update.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// use meetpoint::NodeState;
+    ///
+    /// // Wait until peers on the internet can connect to this node.
+    /// node.state().wait_for(NodeState::is_upgraded).await?;
+    ///
+    /// let mut state = node.state();
+    /// while state.changed().await.is_ok() {
+    ///     println!("{:?}", *state.borrow_and_update());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn state(&self) -> watch::Receiver<NodeState> {
+        self.shared().summary()
+    }
+
     /// Returns the cluster's configured network type and whether it is currently operating as
     /// private or public.
     ///
@@ -217,8 +246,8 @@ impl Node {
 
     /// Returns the server's classification of this node's network.
     ///
-    /// The server classifies the node after every join, and this method returns `None` until then.
-    /// Most applications only need the summary that [`Node::reachability`] provides.
+    /// Returns `None` until the server has classified the node for the first time. Most
+    /// applications only need the summary that [`Node::reachability`] provides.
     #[must_use]
     pub fn class(&self) -> Option<Classification> {
         self.shared().classification()
@@ -522,6 +551,9 @@ impl Node {
     /// If the cluster has more than 100 members, the server announces only the first 100. You can
     /// still connect to the others by name or ID. To be notified of changes, use [`Node::events`].
     ///
+    /// The list does not change while this node is disconnected. After a restart of the server,
+    /// peers have 40 seconds to reconnect before they are removed from it.
+    ///
     /// # Examples
     ///
     /// ```no_run
@@ -540,10 +572,15 @@ impl Node {
     /// Subscribes to this node's events.
     ///
     /// The returned stream starts with events that describe the current state: [`Event::Joined`],
-    /// then [`Event::Classified`] if the node has been classified, and then an
-    /// [`Event::PeerJoined`] for each peer that is online. During an outage, these are followed by
-    /// [`Event::Disconnected`](crate::Event::Disconnected). After that, the stream yields new
-    /// events as they occur. Each call creates an independent subscription.
+    /// [`Event::Classified`] and [`Event::Behavior`](crate::Event::Behavior) if they are known, and
+    /// an [`Event::PeerJoined`] for each peer that is online. These are followed by
+    /// [`Event::Disconnected`](crate::Event::Disconnected) during an outage, and by the final event
+    /// if the node has shut down. After that, the stream yields new events as they occur. Each call
+    /// creates an independent subscription.
+    ///
+    /// Every change has its own event, even if it happened while the node was disconnected.
+    /// Applying the events in order therefore gives the same result as [`Node::state`] and
+    /// [`Node::peers`].
     ///
     /// # Examples
     ///

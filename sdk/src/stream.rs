@@ -19,6 +19,7 @@ use crate::api::service;
 use crate::node::Node;
 use crate::quic::ConnectError as HandshakeError;
 use crate::quic::close_reason::{CloseReason, StreamClosed};
+use crate::quic::phrases::NODE_LEAVES;
 
 #[cfg(feature = "axum")]
 mod axum;
@@ -115,12 +116,17 @@ impl Listener {
     /// Converts the listener into an asynchronous sequence of incoming streams, which ends when the
     /// node shuts down.
     ///
-    /// With the `tonic` feature, you can pass the result to tonic's `serve_with_incoming`. The
-    /// items are results because such servers expect them, but they are never errors.
+    /// If the node shuts down for any reason other than [`Node::leave`], the last item is the error
+    /// from [`Listener::accept`]. With the `tonic` feature, you can pass the result to tonic's
+    /// `serve_with_incoming`.
     pub fn into_incoming(self) -> impl futures_util::Stream<Item = io::Result<Stream>> + Send + Unpin {
-        let incoming = unfold(self, |listener| async {
-            let (stream, _peer) = listener.accept().await.ok()?;
-            Some((Ok(stream), listener))
+        let incoming = unfold(Some(self), |listener| async {
+            let listener = listener?;
+            match listener.accept().await {
+                Ok((stream, _peer)) => Some((Ok(stream), Some(listener))),
+                Err(_) if listener.node.dialer().connections.end_reason() == Some(NODE_LEAVES) => None,
+                Err(error) => Some((Err(error), None)),
+            }
         });
         incoming.fuse().boxed()
     }

@@ -417,6 +417,7 @@ impl BrokerTask {
                     let server = self.connections.get(&conn).and_then(|outbound| outbound.server);
                     self.stun.dial_back(server, to, nonce);
                 }
+                Output::DialBackByServer { server, to, nonce } => self.stun.dial_back(server, to, nonce),
                 Output::DialBackBySeed { cluster, seed, to, nonce } => {
                     self.sites.links.request(
                         &cluster,

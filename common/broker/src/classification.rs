@@ -6,10 +6,12 @@
 //! * `machine` is the state machine, and the only code that changes a class.
 //! * `observations` records the addresses at which a member is observed.
 //! * `stun_credentials` sends a member the credential that it needs to be observed.
+//! * `dial_backs` runs the tests that prove a member's reachability.
 //! * `witnesses` selects the sender of a dial-back.
 //! * `nat_hints` caches NAT behavior for other nodes behind the same NAT.
 //! * `suspicions` detects problems in the server's own network that distort the evidence.
 
+mod dial_backs;
 mod machine;
 pub(crate) mod nat_hints;
 mod observations;

@@ -17,7 +17,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::Code;
-use meetpoint_proto::wire::{ClientMessage, Offer, Refusal, ServerMessage, TAKES_PEER_NOTICE, encode};
+use meetpoint_proto::wire::{
+    ClientMessage, Offer, RETRIES_CHECKS, Refusal, ServerMessage, TAKES_PEER_NOTICE, encode,
+};
 
 use crate::admission::rules::AdmissionResult;
 use crate::api::{ConnId, Disconnect, Event, Output};
@@ -102,6 +104,7 @@ impl Broker {
                 self.relay_candidates(now, conn, relay);
                 self.handle_candidates(now, conn, host, mapped);
             }
+            ClientMessage::LocalNat => self.handle_local_nat(now, conn),
             ClientMessage::DialBackSeen { nonce } => {
                 self.classify(now, conn, Trigger::DialBackArrived(nonce));
             }
@@ -187,9 +190,15 @@ impl Broker {
         let member = self.presence(conn).map(|presence| (presence.cluster.clone(), presence.node));
         let owner = member.as_ref().and_then(|(cluster, node)| self.owner_of(cluster, node));
         self.outputs.push_back(Output::Event(Event::Rejected { source, code: refusal.code, member, owner }));
+
+        // A member that will retry is not gone, so its peers must keep their connections to it.
+        let will_retry = refusal.code.is_network_check()
+            && self.presence(conn).is_some_and(|presence| presence.supports(RETRIES_CHECKS));
+        let departure = if will_retry { Departure::Silent } else { Departure::Exited };
+
         self.send(conn, ServerMessage::Rejected(refusal));
         self.outputs.push_back(Output::Close { conn });
-        self.drop_conn(now, conn, Departure::Exited);
+        self.drop_conn(now, conn, departure);
     }
 
     /// Closes a connection that is not resumed.
@@ -293,6 +302,7 @@ impl Broker {
         self.record(conn);
         self.review_permits_of(now, &name, node, false);
         self.send_directory(conn);
+        self.end_first_directory(now, conn);
         self.plan_lag_search(now, &name);
 
         // If the class is already known, the classification announces the node along with it.
@@ -314,7 +324,8 @@ impl Broker {
         {
             self.timers.set(timer(conn), None);
         }
-        for timer in [Timer::Certificate, Timer::Liveness, Timer::Backlog, Timer::UnknownPeers] {
+        for timer in [Timer::Certificate, Timer::Liveness, Timer::Backlog, Timer::UnknownPeers, Timer::Retest]
+        {
             self.timers.set(timer(conn), None);
         }
         self.take_deferred(conn);

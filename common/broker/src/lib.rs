@@ -288,6 +288,7 @@ impl Broker {
                 Timer::UnknownPeers(conn) => self.review_unknown_peers(now, conn),
                 Timer::Listings(cluster) => self.update_listings(now, &cluster),
                 Timer::Discovery(conn) => self.classify(now, conn, Trigger::DiscoveryTimeout),
+                Timer::Retest(conn) => self.classify(now, conn, Trigger::RoutineTest),
                 Timer::Probation(conn) => self.classify(now, conn, Trigger::ProbationTimeout),
                 Timer::Request(conn, request) => self.request_timeout(now, conn, request),
                 Timer::Ticket(ticket) => self.ticket_timeout(now, ticket),

@@ -25,7 +25,7 @@ use meetpoint_proto::{Certificate, ClusterName, Code, NodeId, Revocation};
 
 use crate::Broker;
 use crate::api::{ConnId, Output, StunCredential};
-use crate::state::Timer;
+use crate::state::{Denial, Timer};
 
 /// Caps the certificate lifetime used to set the expiry timer. Adding an unbounded duration to an
 /// `Instant` could overflow.
@@ -199,7 +199,7 @@ impl Broker {
             self.spread_removal(now, name, node, peers);
         }
         if has_permits {
-            self.deny_absent(now, name, node);
+            self.deny_absent(now, name, node, Denial::Revoked);
         }
     }
 

@@ -31,7 +31,7 @@ use meetpoint_proto::{Capability, ClusterName, LeaseName, NodeId, NodeName, Pres
 use crate::api::{AdmissionProof, ConnId, Site};
 
 pub(crate) use access::{
-    AbsentNode, Attestation, Authorization, ClusterAccess, GRACE, PeerExpiry, RoomEntry, Watch,
+    AbsentNode, Attestation, Authorization, ClusterAccess, Denial, GRACE, PeerExpiry, RoomEntry, Watch,
 };
 pub(crate) use announced::{AnnouncedPresence, LatestAnnouncement};
 pub(crate) use class_counts::ClassCounts;
@@ -41,8 +41,8 @@ pub(crate) use leases::{Expiry, Turn};
 pub(crate) use pace::PACE_SEQ;
 pub(crate) use paths::PathReport;
 pub(crate) use presence::{
-    Claims, Classification, DialBack, Identity, Liveness, MemberCertificate, Observation, Place, Presence,
-    ProbationStart, Request, Stage, TestResult,
+    Claims, Classification, DialBack, Identity, Liveness, MemberCertificate, Observation, Occasion, Place,
+    Presence, ProbationStart, Request, Stage, TestResult,
 };
 pub(crate) use reports::Report;
 pub(crate) use symptoms::{Rewrite, SilentJoin};
@@ -179,6 +179,7 @@ pub(crate) enum Timer {
     /// The observation, then one dial-back after the other.
     Discovery(ConnId),
     Probation(ConnId),
+    Retest(ConnId),
     Request(ConnId, u32),
     Ticket(TicketId),
     /// A ticket stops delaying further introductions.

@@ -335,6 +335,24 @@ codes! {
 }
 
 impl Code {
+    /// Returns `true` if the admission rules produce this code. They check a node's network against
+    /// that of its cluster, and either can change at any time.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_network_check(self) -> bool {
+        matches!(
+            self,
+            Self::DeclaredPrivateButPublic
+                | Self::DeclaredPrivateInPublicCluster
+                | Self::DeclaredPublicButPrivate
+                | Self::LoopbackInPublicCluster
+                | Self::NodeAddrMismatch
+                | Self::PrivateNodeInPublicCluster
+                | Self::PublicNodeInPrivateCluster
+                | Self::Unreachable
+        )
+    }
+
     /// Returns `true` if the same request may succeed later without a change of configuration.
     #[must_use]
     pub const fn is_transient(self) -> bool {

@@ -6,15 +6,19 @@
 //! [`prospect`] predicts what kind of connection is possible between two nodes, based on their
 //! self-reported (and unverified) NAT behavior.
 
+mod reasons;
+
 use std::fmt::Write;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use web_time::{Duration, Instant};
 
 use crate::network::{Allocator, Filtering, Mapping, NatBehavior, NetworkClass};
+pub use reasons::reason;
 
 /// The facts about one of the two nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Party<'a> {
     /// The node's name.
     pub name: &'a str,
@@ -22,12 +26,26 @@ pub struct Party<'a> {
     pub present: bool,
     /// The node's class.
     pub class: Option<NetworkClass>,
+    /// Whether only the node's own declaration makes it publicly reachable, if that is known.
+    pub declared: Option<bool>,
+    /// The public addresses at which the node was observed.
+    pub ips: &'a [IpAddr],
+    /// Whether the node has no UDP socket, because it is configured to use only the relay.
+    pub relay_only: bool,
+    /// The STUN port that does not respond to the node, such as "UDP port 3479 of the server".
+    pub silent_port: Option<&'a str>,
     /// The behavior of the node's NAT.
     pub behavior: Option<NatBehavior>,
     /// Whether the node's control channel uses long polling.
     pub polls: bool,
     /// Whether the node runs in a web page.
     pub page: bool,
+}
+
+impl Party<'_> {
+    fn lacks_udp(&self) -> bool {
+        self.class == Some(NetworkClass::Unreachable) || self.behavior.is_some_and(|nat| nat.udp_blocked)
+    }
 }
 
 /// The packets that a path drops although it passes checks.
@@ -194,6 +212,14 @@ pub struct Evidence<'a> {
     pub path: Option<CurrentPath<'a>>,
 }
 
+impl Evidence<'_> {
+    /// Returns how many of the latest finished attempts have found no direct path.
+    fn failures(&self) -> usize {
+        let finished = self.attempts.iter().filter(|attempt| attempt.outcome != Outcome::Pending);
+        finished.take_while(|attempt| attempt.outcome.is_without_direct()).count()
+    }
+}
+
 /// How two NATs let their nodes meet, if both send at the same time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Prospect {
@@ -218,11 +244,7 @@ pub enum Prospect {
 #[must_use]
 pub fn prospect(a: &Party<'_>, b: &Party<'_>) -> Prospect {
     let parties = [a, b];
-    let is_blocked = |party: &&Party<'_>| {
-        party.class == Some(NetworkClass::Unreachable)
-            || party.behavior.is_some_and(|behavior| behavior.udp_blocked)
-    };
-    if parties.iter().any(is_blocked) {
+    if parties.into_iter().any(Party::lacks_udp) {
         return Prospect::NoUdp;
     }
     if parties.iter().any(|party| party.class.is_some_and(NetworkClass::is_public_and_reachable)) {
@@ -327,9 +349,14 @@ fn place(party: &Party<'_>) -> String {
     let is_udp_blocked = party.behavior.is_some_and(|nat| nat.udp_blocked);
     match party.class {
         _ if party.page => "is a web page".to_owned(),
+        _ if party.relay_only => "is configured to use only the relay".to_owned(),
         Some(NetworkClass::Loopback) => "is on the same machine as the server".to_owned(),
-        Some(NetworkClass::Unreachable) => "has no UDP connectivity".to_owned(),
-        Some(NetworkClass::PublicReachable) => "is publicly reachable".to_owned(),
+        Some(NetworkClass::Unreachable) => "has no UDP connectivity to its STUN server".to_owned(),
+        Some(NetworkClass::PublicReachable) => match party.declared {
+            Some(true) => "is declared PUBLIC".to_owned(),
+            Some(false) => "is publicly reachable".to_owned(),
+            None => "is listed as publicly reachable".to_owned(),
+        },
         Some(NetworkClass::PublicOpen) => "accepts unsolicited traffic from the internet".to_owned(),
         // Such a node may well be behind a NAT, which it shares with the server.
         Some(NetworkClass::Private) if has_no_nat => "reaches the server without a NAT".to_owned(),
@@ -346,7 +373,7 @@ fn place(party: &Party<'_>) -> String {
 pub fn sentence(evidence: &Evidence<'_>) -> String {
     let Evidence { parties: [a, b], attempts, path } = evidence;
     let mut text = format!("{}; {}; ", side(a), side(b));
-    let failed = attempts.iter().take_while(|attempt| attempt.outcome.is_without_direct()).count();
+    let failed = evidence.failures();
     // Writing to a string can't fail.
     let _ = match (path, attempts.first()) {
         (Some(CurrentPath { rtt_ms, detour: Some((carrier, instead_of_ms)), .. }), _) => write!(
@@ -384,7 +411,7 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
             }
         },
     };
-    if let Some(reason) = reason(evidence, failed) {
+    if let Some(reason) = reason(evidence) {
         let _ = write!(text, ": {reason}");
     }
     text
@@ -394,53 +421,6 @@ fn side(party: &Party<'_>) -> String {
     let away = if party.present { "" } else { " (offline)" };
     let polls = if party.present && party.polls { " (using HTTP long polling)" } else { "" };
     format!("{}{away}{polls} {}", party.name, place(party))
-}
-
-/// Why the nodes do not meet directly, or would not.
-fn reason(evidence: &Evidence<'_>, failed: usize) -> Option<&'static str> {
-    let [a, b] = &evidence.parties;
-    let is_direct = evidence.path.is_some_and(|path| path.kind != "relayed")
-        || matches!(evidence.attempts.first(), Some(Attempt { outcome: Outcome::Direct { .. }, .. }));
-    if is_direct {
-        return None;
-    }
-    let prospect = prospect(a, b);
-    if (a.page || b.page) && prospect != Prospect::NoUdp {
-        return Some(
-            "a page can only connect directly using WebRTC, which requires UDP, a peer that supports \
-             browsers, and NATs that need no port guessing",
-        );
-    }
-
-    let is_assumed = |party: &Party<'_>| party.behavior.is_some_and(|nat| nat.is_mapping_assumed());
-    match prospect {
-        Prospect::Direct if failed > 0 && (is_assumed(a) || is_assumed(b)) => Some(
-            "the likely cause is a firewall, packet loss, or a NAT that uses a different port for each \
-             destination address, which a server with one address cannot detect",
-        ),
-        Prospect::Direct if failed > 0 => {
-            Some("their NATs allow a direct path, so the likely cause is a firewall or packet loss")
-        }
-        Prospect::Direct => None,
-        Prospect::Guess => Some(
-            "one NAT uses a different port for each destination and the other filters by address and port, \
-             so hole punching has to guess the port",
-        ),
-        Prospect::GuessBoth => Some(
-            "both NATs use a different but predictable port for each destination, so hole punching has to \
-             guess ports on both sides",
-        ),
-        Prospect::TooFewPorts => Some(
-            "both NATs use a different port for each destination, and one NAT would run out of ports before \
-             a guess succeeds, so a relay is required",
-        ),
-        Prospect::Relay => Some(
-            "both NATs use a different port for each destination and the ports cannot be predicted, so a \
-             relay is required",
-        ),
-        Prospect::NoUdp => Some("a direct path requires UDP, so they have to use a relay over TCP"),
-        Prospect::Unknown => (failed > 0).then_some("the NAT type of at least one node is unknown"),
-    }
 }
 
 /// Some time ago, in the largest unit that says enough.
@@ -482,7 +462,7 @@ mod tests {
         behavior(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent);
 
     fn party(name: &str, behavior: Option<NatBehavior>) -> Party<'_> {
-        Party { name, present: true, class: Some(NetworkClass::Private), behavior, polls: false, page: false }
+        Party { name, present: true, class: Some(NetworkClass::Private), behavior, ..Party::default() }
     }
 
     /// Which pairs can meet directly, by mapping and filtering alone.
@@ -615,8 +595,9 @@ mod tests {
                 blocked,
                 &[],
                 None,
-                "bob has no UDP connectivity; they have not tried to connect recently: a direct path \
-                 requires UDP, so they have to use a relay over TCP",
+                "bob has no UDP connectivity to its STUN server; they have not tried to connect recently: a \
+                 direct path requires UDP, but bob gets no response from the STUN port, so either the \
+                 node's network or a firewall in front of that port blocks it",
             ),
             (
                 CONE,
@@ -646,7 +627,7 @@ mod tests {
 
         let expected = "bob reaches the server without a NAT; they connected through the relay and are \
                         looking for a direct path";
-        assert!(text.ends_with(expected), "{text}");
+        assert!(text.contains(expected), "{text}");
     }
 
     #[test]

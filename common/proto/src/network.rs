@@ -326,6 +326,14 @@ impl NatBehavior {
         self.mapping.is_none() && (self.filtering.is_some() || self.early_inbound.is_some())
     }
 
+    /// Returns whether the measurement shows that the STUN server's alternate port is silent. If
+    /// that port responds, a node behind a NAT reports its mapping or the effect of early packets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn misses_alternate_port(&self) -> bool {
+        self.filtering.is_some() && self.mapping.is_none() && self.early_inbound.is_none()
+    }
+
     /// Returns the behavior that hole punching relies on, with assumptions in place of missing
     /// measurements. The result must not be reported as a measurement.
     #[doc(hidden)]

@@ -16,7 +16,7 @@ use crate::network::NetworkClass;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reachability {
-    /// The node has no known public address.
+    /// The node has no public address that is known to work.
     PrivateOnly,
     /// The node is behind a NAT or a firewall, and was observed at this public address using STUN.
     ///
@@ -43,6 +43,8 @@ impl Reachability {
         let public = observed.find(|seen| addr::classify(seen.ip()) == AddressClass::Public);
         if relayed {
             Self::RelayOnly
+        } else if class == NetworkClass::Unreachable {
+            Self::PrivateOnly
         } else if class.is_public_and_reachable() && (public.is_some() || !is_observed) {
             // A dial-back that arrives at a private address proves nothing about the public network.
             Self::Public(public)

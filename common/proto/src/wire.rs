@@ -83,7 +83,14 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// Since revision 8 a node accepts more than 256 concurrent tickets.
 ///
 /// Since revision 9 a node supports X25519MLKEM768, and responds early to a ClientHello of two packets.
-pub const REVISION: u16 = 9;
+///
+/// Since revision 10 a member retries if it fails a check that it has passed before, and keeps its
+/// list of peers when it rejoins. A server supports [`ClientMessage::LocalNat`].
+pub const REVISION: u16 = 10;
+/// The first revision whose members retry after they have failed a check of their network.
+pub const RETRIES_CHECKS: u16 = 10;
+/// The first revision whose nodes keep their list of peers when they rejoin.
+pub const KEEPS_PEER_LIST: u16 = 10;
 /// The first revision that responds early to a ClientHello with a hybrid key share.
 pub const TAKES_HYBRID_HELLO: u16 = 9;
 /// The first revision whose limit on concurrent tickets grows with the maximum number of peers.
@@ -177,6 +184,8 @@ pub enum ClientMessage {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         mapped: Vec<SocketAddr>,
     },
+    /// The node has connected to a private address, but through a NAT, such as a container's host.
+    LocalNat,
     /// A dial-back arrived.
     DialBackSeen {
         /// The dial-back's nonce.
@@ -374,6 +383,9 @@ pub enum ServerMessage {
         /// Whether the node is a member that can only be relayed.
         #[serde(default)]
         relayed: bool,
+        /// Whether the node still has to satisfy the admission rules.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        probation: bool,
     },
     /// The cluster's effective network type or its STUN servers have changed. The session goes on, and the server checks the node
     /// again.
@@ -504,6 +516,10 @@ pub enum ServerMessage {
         peer: NodeId,
         /// The new permit.
         permit: Box<Permit>,
+        /// Set if the permit denies everything only because a pass has expired or the peer has been
+        /// offline for too long.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        lapsed: bool,
     },
     /// News about a room.
     Room {

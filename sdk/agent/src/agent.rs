@@ -8,6 +8,7 @@
 //! * `messages` and `datagrams` route the server's messages and incoming datagrams.
 //! * `queries` gives the driver read-only access to the agent's state.
 //! * `membership` applies the server's welcome message.
+//! * `peer_list` reports which peers are online.
 //! * `local_network` reacts to changes in the machine's addresses, routes and NAT mappings.
 //! * `candidates` gathers the addresses where peers may be able to reach the node.
 //! * `access` tracks each peer's permissions and how passes (JWTs) and rooms affect them.
@@ -41,6 +42,7 @@ mod membership;
 mod messages;
 mod offers;
 mod pages;
+mod peer_list;
 mod peers;
 mod power;
 mod queries;
@@ -78,6 +80,7 @@ use crate::rooms::Rooms;
 use candidates::Candidates;
 use capacity::Tickets;
 use offers::Offers;
+use peer_list::PeerList;
 use peers::Peer;
 use power::PowerState;
 use rendezvous::Rendezvous;
@@ -107,6 +110,7 @@ enum Timer {
     Offers,
     Pass,
     PeerPasses,
+    PeerList,
     Rooms,
     Power,
 }
@@ -124,6 +128,8 @@ pub struct Agent {
     membership: Option<WelcomeInfo>,
     sites: Sites,
     nat: Nat,
+    /// Whether the node's latest class rests on a dial-back, or `None` before the first.
+    is_proven: Option<bool>,
     relays: RelaySet,
     /// When this node last reported a rate limit to the server.
     rate_limit_reported_at: Option<Instant>,
@@ -140,8 +146,7 @@ pub struct Agent {
     rooms: Rooms,
     /// Whether the node has seen access rules or a permit. Until then, peers are unrestricted.
     uses_permits: bool,
-    /// Peers that the server has announced.
-    present: SortedSet<NodeId>,
+    peer_list: PeerList,
     /// When the pass of each listed peer expires, if this node verifies its peers.
     listed_until: SortedMap<NodeId, u64>,
     /// Peers that this node was introduced to, with their paths.
@@ -203,6 +208,7 @@ impl Agent {
             membership: None,
             sites: Sites::default(),
             nat: Nat::default(),
+            is_proven: None,
             relays: RelaySet::default(),
             rate_limit_reported_at: None,
             relay_list: RelayList::default(),
@@ -215,7 +221,7 @@ impl Agent {
             leases: Leases::default(),
             rooms: Rooms::default(),
             uses_permits: false,
-            present: SortedSet::new(),
+            peer_list: PeerList::default(),
             listed_until: SortedMap::new(),
             peers: SortedMap::new(),
             peer_names: SortedSet::new(),
@@ -377,6 +383,7 @@ impl Agent {
                 Timer::Offers => self.send_offers(now),
                 Timer::Pass => self.control.renew_pass(&mut self.env, now),
                 Timer::PeerPasses => self.expire_passes(now),
+                Timer::PeerList => self.complete_peer_list(),
                 Timer::Power => self.power_timeout(now),
                 Timer::Rooms => self.rooms.handle_timeout(&mut self.env, now),
             }

@@ -7,9 +7,8 @@
 //! node refuses to join. The node keeps retrying rather than stopping, so an attacker cannot shut
 //! it down just by impersonating the server.
 //!
-//! [`servers`] chooses which server to try next. Most permanent rejections stop the node, but some
-//! apply to just one server (see [`refusals`]). After one of those, the node tries the remaining
-//! servers. It stops if every server rejects it in the same round of attempts.
+//! [`servers`] chooses which server to try next, and [`refusals`] decides which rejections stop the
+//! node.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -190,6 +189,13 @@ pub(crate) struct Control {
     pinned_key: Option<PublicKey>,
     /// Whether the node has joined at least once.
     was_member: bool,
+    /// Whether the node has ever satisfied the admission rules of an effectively PUBLIC cluster.
+    has_passed_public: bool,
+    /// When the node began to fail the admission rules. A node without UDP still gets a short
+    /// session from each attempt.
+    failing_since: Option<Instant>,
+    /// Whether the node has given up its session for a new one, and has not reported that yet.
+    is_moving: bool,
     servers: Servers,
     passes: Passes,
     dormant_pings: DormantPings,
@@ -220,6 +226,9 @@ impl Control {
             backoff,
             pinned_key,
             was_member: false,
+            has_passed_public: false,
+            failing_since: None,
+            is_moving: false,
             servers,
             passes: Passes::new(env.config.backoff),
             dormant_pings: DormantPings::default(),
@@ -353,6 +362,7 @@ impl Control {
     /// Starts a connection attempt to `server`.
     fn open(&mut self, env: &mut Env, now: Instant, server: usize) {
         env.push(Output::OpenControl { server });
+        self.is_moving |= self.is_member();
         self.state = State::Opening {
             deadline: Some(now + OPEN_TIMEOUT),
             race_at: Some(now + CONNECTION_ATTEMPT_DELAY),
@@ -442,6 +452,11 @@ impl Control {
     pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant) -> Step {
         if self.give_up_at().is_some_and(|at| at <= now) {
             return self.terminate(env, Ended::NoServer);
+        }
+
+        // A move to a new session is only reported as an outage if it is slow.
+        if !self.is_member() && std::mem::take(&mut self.is_moving) {
+            env.event(Event::Disconnected { refusal: None, retry_in: Duration::ZERO });
         }
 
         let is_urgent = self.urgency == Urgency::Urgent;
@@ -600,6 +615,7 @@ impl Control {
 
         membership.is_rejoin = self.was_member;
         self.was_member = true;
+        self.is_moving = false;
         self.pinned_key = Some(membership.cluster_key);
         self.servers.welcomed(is_visitor, token);
         self.offline_since = None;
@@ -646,6 +662,8 @@ impl Control {
     /// After a failed attempt, the node moves on to the next server in the current round. At the
     /// end of a round, or after a lost session, it waits before starting a new round.
     fn handle_disconnect(&mut self, env: &mut Env, now: Instant, refusal: Option<Refusal>) -> Step {
+        self.is_moving = false;
+
         // Time spent waiting for the connection to open counts toward the backoff delay.
         let spent = match &self.state {
             State::Opening { deadline: Some(deadline), .. } => {
@@ -655,7 +673,8 @@ impl Control {
         };
         let was_member = match &self.state {
             State::Member(presence) => {
-                if now.saturating_duration_since(presence.since) >= STABLE_SESSION_TIME {
+                let is_failing = self.failing_since.is_some_and(|since| since < presence.since);
+                if now.saturating_duration_since(presence.since) >= STABLE_SESSION_TIME && !is_failing {
                     self.backoff.reset();
                 }
                 if presence.dormant_interval.is_some() {
@@ -705,9 +724,9 @@ impl Control {
             was_member && refusal.is_none() && self.servers.others() > 0 && !self.backoff.has_failed();
         let mut retry_in = self.servers.wait(now, spent, &mut self.backoff, &mut env.rng).min(max_delay);
 
-        // A server shutdown or an idle timeout does not count as a rejection.
-        let was_rejected =
-            refusal.as_ref().is_some_and(|refusal| !matches!(refusal.code, Code::Shutdown | Code::TooSlow));
+        // A server shutdown, an idle timeout and a failed check count as outages.
+        let is_outage = |code| matches!(code, Code::Shutdown | Code::TooSlow) || refusals::is_check(code);
+        let was_rejected = refusal.as_ref().is_some_and(|refusal| !is_outage(refusal.code));
         if !was_rejected && let Some(limit) = self.retry_limit(env, now) {
             retry_in = retry_in.min(limit);
         }
@@ -715,7 +734,7 @@ impl Control {
         env.push(Output::CloseControl);
         env.event(Event::Disconnected { refusal, retry_in });
         self.state = State::Waiting { until: now + retry_in, is_optional, was_rejected };
-        self.offline_since.get_or_insert(now);
+        self.offline_since.get_or_insert(self.failing_since.unwrap_or(now));
 
         if was_member { Step::Lost } else { Step::None }
     }

@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use meetpoint_proto::id::InstanceId;
 use meetpoint_proto::rules::UNSOLICITED_MS;
 use meetpoint_proto::wire::{ClientMessage, Pass};
-use meetpoint_proto::{ClusterNetwork, Timers};
+use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, Timers};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use web_time::{Duration, Instant};
@@ -55,6 +55,8 @@ pub(crate) struct Env {
     pub(crate) has_session: bool,
     /// Set while the node waits for stale NAT entries to expire.
     pub(crate) quiet: Option<QuietPeriod>,
+    /// The effective network that the application was last told about.
+    reported_network: Option<EffectiveNetwork>,
     last_allocation: u32,
     last_stream: u32,
     outputs: VecDeque<Output>,
@@ -118,6 +120,7 @@ impl Env {
             is_page: false,
             has_session: false,
             quiet: None,
+            reported_network: None,
             last_allocation: 0,
             last_stream: 0,
             outputs: VecDeque::new(),
@@ -149,6 +152,13 @@ impl Env {
 
     pub(crate) fn event(&mut self, event: Event) {
         self.push(Output::Event(event));
+    }
+
+    /// Emits an event if the cluster's effective network has changed.
+    pub(crate) fn report_network(&mut self, effective: EffectiveNetwork) {
+        if self.reported_network.replace(effective).is_some_and(|reported| reported != effective) {
+            self.event(Event::ClusterChanged { effective });
+        }
     }
 
     pub(crate) fn transmit_main(&mut self, now: Instant, to: SocketAddr, payload: Vec<u8>) {

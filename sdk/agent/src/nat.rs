@@ -29,10 +29,10 @@ use std::net::{IpAddr, SocketAddr};
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::wire::{MAX_MAPPED_CANDIDATES, StunServer};
-use meetpoint_proto::{Allocator, Mapping, NatBehavior, SortedMap};
+use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior, SortedMap};
 use web_time::{Duration, Instant};
 
-use crate::api::Output;
+use crate::api::{Event, Output};
 use crate::env::{Env, whole_seconds};
 use crate::network::Network;
 use crate::stun::{Credential, Datagram};
@@ -208,6 +208,11 @@ impl Nat {
     pub(crate) fn start_with(&mut self, env: &mut Env, network: &Network, now: Instant, servers: Servers) {
         self.servers = Some(servers);
         self.start(env, network, now);
+
+        // Discovery repeats any other report for the new session.
+        if self.is_udp_blocked() {
+            self.report_behavior();
+        }
     }
 
     /// Starts observation and discovery with the servers that are known.
@@ -278,10 +283,12 @@ impl Nat {
         }
     }
 
-    /// Forgets all results, after a change of the network.
+    /// Forgets all results, after a change of the network. UDP counts as blocked until it works.
     pub(crate) fn forget(&mut self, env: &mut Env) {
         self.discoveries = 0;
-        self.behavior = None;
+        if self.behavior.take_if(|behavior| !behavior.udp_blocked).is_some() {
+            env.event(Event::Behavior(NatBehavior::default()));
+        }
         self.observations = Observations::default();
         self.new_flows = NewFlows::default();
         env.keepalive.reset();
@@ -472,13 +479,33 @@ impl Nat {
         }
     }
 
+    /// Returns whether the measured filtering contradicts the result of a dial-back. A forwarded
+    /// port is reachable regardless of the filter.
+    pub(crate) fn contradicts_proof(&self, is_proven: bool) -> bool {
+        let Some(behavior) = self.behavior.filter(|behavior| !behavior.udp_blocked) else { return false };
+        let is_strict = behavior.filtering == Some(Filtering::AddressAndPortDependent);
+
+        is_strict == is_proven && self.mapped.is_empty()
+    }
+
+    /// Returns whether no STUN server responds, although the control connection works.
+    pub(crate) fn is_udp_blocked(&self) -> bool {
+        self.behavior.is_some_and(|behavior| behavior.udp_blocked)
+    }
+
     /// Notes whether UDP reaches the server at all: while the control connection is there, silence of all families
     /// has no other cause.
     fn review_udp(&mut self, env: &mut Env, network: &Network, now: Instant) {
-        let is_blocked = !self.observers.is_empty() && self.all_observers().all(Observer::is_unresponsive);
-        if is_blocked == self.behavior.is_some_and(|behavior| behavior.udp_blocked) {
+        // Until a new observer has a result, the previous one holds.
+        let is_blocked = if self.is_udp_blocked() {
+            !self.all_observers().any(Observer::is_responsive)
+        } else {
+            !self.observers.is_empty() && self.all_observers().all(Observer::is_unresponsive)
+        };
+        if is_blocked == self.is_udp_blocked() {
             return;
         }
+
         self.behavior = Some(NatBehavior { udp_blocked: is_blocked, ..NatBehavior::default() });
         self.report_behavior();
         if !is_blocked {

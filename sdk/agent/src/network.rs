@@ -102,11 +102,13 @@ impl Network {
         !before.interfaces.is_empty() && self.has_more_than(before)
     }
 
-    /// Whether an address is private and beyond a router, in a cluster whose nodes may be in other private networks.
+    /// Whether an address is private and beyond a router, so that it may belong to another site. A
+    /// node on the server's private network trusts such addresses as it does in a private cluster.
     pub(crate) fn is_routed_private(&self, ip: IpAddr) -> bool {
-        let is_private_cluster = self.reach.as_ref().is_some_and(|reach| reach.private_only);
+        let is_inside =
+            self.reach.as_ref().is_some_and(|reach| reach.private_only || reach.has_private_source);
         let is_on_link = self.interfaces.iter().any(|interface| in_prefix(ip, interface));
-        addr::classify(ip) == AddressClass::Private && !is_private_cluster && !is_on_link
+        addr::classify(ip) == AddressClass::Private && !is_inside && !is_on_link
     }
 
     /// The addresses to offer: the one used towards the server, then those that other machines can most likely reach.
@@ -150,6 +152,8 @@ pub(crate) struct Reach {
     pub(crate) loopback: bool,
     /// The source address towards the server.
     pub(crate) local: IpAddr,
+    /// The server sees the node at an address that is not public.
+    pub(crate) has_private_source: bool,
     /// The server's alternate addresses: the main socket never sends there, or a dial-back
     /// from there would prove nothing.
     pub(crate) alternates: Vec<IpAddr>,
@@ -206,7 +210,13 @@ mod tests {
     fn reach(private_only: bool, local: &str) -> Option<Reach> {
         let local: IpAddr = local.parse().unwrap();
         let alternates = vec!["20.0.0.2".parse().unwrap()];
-        Some(Reach { private_only, loopback: local.is_loopback(), local, alternates })
+        Some(Reach {
+            has_private_source: false,
+            private_only,
+            loopback: local.is_loopback(),
+            local,
+            alternates,
+        })
     }
 
     #[test]

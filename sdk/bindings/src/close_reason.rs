@@ -3,7 +3,7 @@
 use meetpoint::CloseReason;
 
 /// One value of each variant. The position determines the number in the C ABI, so only append.
-pub static CLOSE_REASONS: [CloseReason; 16] = [
+pub static CLOSE_REASONS: [CloseReason; 17] = [
     CloseReason::Closed,
     CloseReason::NodeEnded,
     CloseReason::ClosedByPeer { code: 0, message: String::new() },
@@ -20,4 +20,5 @@ pub static CLOSE_REASONS: [CloseReason; 16] = [
     CloseReason::Reset,
     CloseReason::OverBudget,
     CloseReason::PeerPassExpired,
+    CloseReason::AccessExpired,
 ];

@@ -10,7 +10,7 @@ use meetpoint_proto::explain::Outcome;
 use meetpoint_proto::name::means_node;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Refusal;
-use meetpoint_proto::{Code, NodeId};
+use meetpoint_proto::{Code, NetworkClass, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 use web_time::{Duration, Instant};
 
@@ -18,6 +18,7 @@ use super::command::{Command, HeadStart};
 use super::connect_error::{ConnectError, WaitingFor};
 use super::connection::Connection;
 use super::dial_queue::DialQueue;
+use super::explain::explain_failure;
 use super::lifetime::{Connections, State};
 use super::path_info::{PathInfo, PathKind};
 use super::peer_ref::{PeerKey, PeerRef};
@@ -220,19 +221,18 @@ impl Dialer {
     pub(crate) fn waiting_for(&self, peer: &PeerRef) -> WaitingFor {
         let shared = &self.shared;
         let online = shared.find_online(trim(&peer.0));
-        let is_disconnected = shared.server().borrow().is_none();
 
-        match online {
+        match (online, shared.server_problem()) {
             _ if shared.is_suspended.load(Ordering::Relaxed) => WaitingFor::Resume,
-            Some(peer) if shared.path(&peer.id).is_some() => WaitingFor::Handshake,
-            _ if is_disconnected => WaitingFor::Server {
-                error: shared.server_error().unwrap_or_else(|| "the server stopped responding".to_owned()),
-            },
-            None => WaitingFor::Peer,
-            Some(_) if shared.is_over_relay_quota() => WaitingFor::RelayQuota,
-            Some(_) if shared.has_relay() => WaitingFor::Path,
-            Some(_) if shared.classification().is_none() => WaitingFor::Udp,
-            Some(_) => WaitingFor::DirectPath,
+            (Some(peer), _) if shared.path(&peer.id).is_some() => WaitingFor::Handshake,
+            (_, Some(error)) => WaitingFor::Server { error },
+            (None, None) => WaitingFor::Peer,
+            _ if shared.is_over_relay_quota() => WaitingFor::RelayQuota,
+            _ if shared.has_relay() => WaitingFor::Path,
+            _ if shared.classification().is_none_or(|found| found.class == NetworkClass::Unreachable) => {
+                WaitingFor::Udp
+            }
+            _ => WaitingFor::DirectPath,
         }
     }
 
@@ -243,7 +243,7 @@ impl Dialer {
         if let Some(peer) = self.shared.find_online(word).filter(|_| refusal.code == Code::NoPath) {
             self.note_meeting(peer.id, Outcome::Failed);
         }
-        ConnectError::Refused(refusal)
+        ConnectError::Refused(explain_failure(&self.shared, word, refusal))
     }
 
     fn note_meeting(&self, peer: NodeId, outcome: Outcome) {

@@ -51,15 +51,17 @@ pub enum Event {
     /// The cluster changed from effectively private to effectively public, or vice versa.
     ///
     /// The server rechecks all members against its admission rules. A node that no longer qualifies
-    /// gets a one-minute grace period. If the node still does not qualify when that period ends, it
-    /// receives [`Event::Rejected`].
+    /// gets a one-minute grace period. If it still does not qualify then, it receives
+    /// [`Event::Rejected`] if it has never qualified for a public cluster. Otherwise, and after a
+    /// change to private, it receives [`Event::Disconnected`] and keeps trying.
     ClusterChanged {
         /// Whether the cluster is now operating as private or public.
         effective: EffectiveNetwork,
     },
     /// The node discovered how its NAT behaves.
     ///
-    /// This event is emitted again when the node learns more or moves to another network.
+    /// This event is emitted again when the node learns more. When the node moves to another
+    /// network, all properties become unknown until they have been measured again.
     Behavior(NatBehavior),
     /// A peer came online, or the information about an online peer changed.
     PeerJoined(Peer),
@@ -69,8 +71,9 @@ pub enum Event {
     PeerRemoved(NodeId),
     /// The node is disconnected from the server.
     ///
-    /// The node reconnects automatically, and existing paths to peers are not affected.
-    /// [`Node::server_error`] describes the cause.
+    /// The node reconnects automatically, and existing paths to peers are not affected. This
+    /// includes a node that fails a check that it has passed before, for example because UDP is
+    /// temporarily blocked. [`Node::server_error`] describes the cause.
     ///
     /// [`Node::server_error`]: crate::Node::server_error
     Disconnected {
@@ -79,7 +82,8 @@ pub enum Event {
         /// The delay before the next connection attempt.
         retry_in: Duration,
     },
-    /// The server permanently rejected the node. This is the final event.
+    /// The server rejected the node's identity or credentials, or the node failed a check that it
+    /// has never passed. This is the final event.
     Rejected(Refusal),
     /// The node could not join any server within the limit set by [`Builder::give_up_after`]. This
     /// is the final event.
@@ -89,8 +93,6 @@ pub enum Event {
     /// [`Builder::give_up_after`]: crate::Builder::give_up_after
     GivenUp(String),
     /// The node shut down because a background task failed. This is the final event.
-    ///
-    /// Subscriptions created after the failure also receive this event.
     TaskFailed(TaskFailure),
     /// The node left the cluster after a call to [`Node::leave`]. This is the final event.
     ///

@@ -4,73 +4,112 @@
 //! The server builds its explanation (`meetpoint explain`) with the same function, but it always
 //! knows about both NATs. A node only learns about a peer's NAT once the two have been introduced.
 
-use meetpoint_proto::explain::{CurrentPath, Evidence, Party, sentence};
-use meetpoint_proto::{NatBehavior, NetworkClass};
+use std::net::IpAddr;
+
+use meetpoint_proto::explain::{CurrentPath, Evidence, Party, reason, sentence};
+use meetpoint_proto::wire::{CandidateKind, Introduction, Refusal};
+use meetpoint_proto::{Code, NatBehavior, NetworkClass, NodeId, addr};
 use web_time::Instant;
 
-use super::Node;
-use crate::api::peer_ref::PeerRef;
-use crate::api::shared::{NoUdp, Shared};
+use super::shared::{NoUdp, Shared};
 use crate::clock::millis;
 use crate::server::stream::OpenOptions;
 
-impl Node {
-    /// Returns a human-readable explanation of this node's connectivity to a peer.
-    ///
-    /// Use this to find out why a connection is relayed or has failed. The message describes the
-    /// networks of both nodes, the outcome of recent connection attempts, and the current path.
-    /// Details of the peer's NAT are available only after an attempt to connect the two nodes.
-    ///
-    /// # Examples
-    ///
-    /// ```no_run
-    /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// if let Err(error) = node.connect("bob").await {
-    ///     eprintln!("failed to connect: {error}");
-    ///     eprintln!("{}", node.explain("bob"));
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    #[must_use]
-    pub fn explain(&self, peer: impl Into<PeerRef>) -> String {
-        let PeerRef(word) = peer.into();
-        explain(&self.current_name(), self.shared(), &word, Instant::now())
-    }
+/// What the latest introduction has revealed about the network of one node.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Sighting {
+    /// The public addresses at which the server has observed the node.
+    pub(crate) ips: Box<[IpAddr]>,
+    pub(crate) behavior: Option<NatBehavior>,
+}
 
-    /// Returns `true` if the server has advertised a relay that this node can use.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_relay(&self) -> bool {
-        self.shared().has_relay()
+impl Sighting {
+    pub(crate) fn of_peer(introduction: &Introduction) -> Self {
+        let observed =
+            introduction.candidates.iter().filter(|candidate| candidate.kind == CandidateKind::Srflx);
+        let public = observed.map(|candidate| candidate.addr.ip()).filter(|ip| addr::is_public(*ip));
+
+        // The server observes at most one address in each family.
+        Self { ips: public.take(2).collect(), behavior: introduction.peer }
     }
 }
 
-fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
-    let found = shared.find_online(word);
-    let id = found.as_ref().map(|peer| peer.id).or_else(|| word.parse().ok());
+/// What the agent knew about this node's network at the latest introduction.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct OwnNetwork {
+    pub(crate) ips: Vec<IpAddr>,
+    pub(crate) alternate_stun_port: Option<u16>,
+}
+
+/// Improves the error of a failed path search with what this node knows about its cause.
+pub(super) fn explain_failure(shared: &Shared, word: &str, refusal: Refusal) -> Refusal {
+    if refusal.code != Code::NoPath || refusal.hint != Code::NoPath.hint() {
+        return refusal;
+    }
+
+    let hint = if let Some(error) = shared.server_problem() {
+        format!("neither the peer nor the server responded, so this node's own network may be down: {error}")
+    } else if shared.has_relay() {
+        // The relay has failed too, which the two NATs do not explain.
+        return refusal;
+    } else {
+        let cause = with_evidence("this node", shared, word, Instant::now(), |evidence, _| reason(evidence));
+        let cause = cause.unwrap_or_else(|| "check that it is still online".to_owned());
+        format!("the peer did not respond on a direct path, and the cluster has no relay; {cause}")
+    };
+    Refusal { hint, ..refusal }
+}
+
+/// Calls `describe` with the evidence about this node and a peer, and with the peer's ID.
+fn with_evidence<T>(
+    name: &str,
+    shared: &Shared,
+    word: &str,
+    now: Instant,
+    describe: impl FnOnce(&Evidence<'_>, Option<NodeId>) -> T,
+) -> T {
+    let classification = shared.classification();
+    let no_udp = shared.no_udp();
+    let mut network = shared.own_network();
+    network
+        .ips
+        .extend(classification.and_then(|found| found.reachability().public_address()).map(|addr| addr.ip()));
+    let silent_port = match no_udp {
+        Some(NoUdp::Blocked(port)) => Some(port),
+        Some(NoUdp::RelayOnly) | None => network.alternate_stun_port,
+    };
+    let silent_port = silent_port.map(|port| format!("UDP port {port} of its STUN server"));
     let own = Party {
         name,
         present: shared.network().is_some(),
-        class: shared.classification().map(|found| found.class),
-        behavior: shared
-            .no_udp()
+        class: classification.map(|found| found.class),
+        declared: classification.map(|found| found.evidence == meetpoint_proto::Evidence::Declared),
+        ips: &network.ips,
+        relay_only: matches!(no_udp, Some(NoUdp::RelayOnly)),
+        silent_port: silent_port.as_deref(),
+        behavior: no_udp
             .map(|_| NatBehavior { udp_blocked: true, ..NatBehavior::default() })
             .or(shared.behavior()),
         polls: shared.polls(),
         page: cfg!(target_family = "wasm"),
     };
+
+    let found = shared.find_online(word);
+    let id = found.as_ref().map(|peer| peer.id).or_else(|| word.parse().ok());
+    let sighting = id.and_then(|id| shared.sighting(&id)).unwrap_or_default();
     let peer = Party {
         name: found.as_ref().map_or(word, |peer| &peer.name),
         present: found.is_some(),
         class: found.as_ref().and_then(|peer| peer.class),
-        behavior: id.as_ref().and_then(|id| shared.peer_behavior(id)),
-        polls: false,
+        ips: &sighting.ips,
+        behavior: sighting.behavior,
         // All other relayed members are either unclassified or `Unreachable`.
         page: found.as_ref().is_some_and(|peer| {
             peer.relayed && matches!(peer.class, Some(NetworkClass::Private | NetworkClass::Loopback))
         }),
+        ..Party::default()
     };
+
     let attempts =
         id.map(|id| shared.with_connect_history(|history| history.of(now, &id))).unwrap_or_default();
     let path = id.and_then(|id| shared.path(&id)).map(|path| *path.borrow());
@@ -81,7 +120,13 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
         rtt_ms: millis(path.rtt),
         detour: carrier.as_deref().zip(detour.map(|detour| millis(detour.instead_of))),
     });
-    let text = sentence(&Evidence { parties: [own, peer], attempts: &attempts, path });
+
+    describe(&Evidence { parties: [own, peer], attempts: &attempts, path }, id)
+}
+
+/// Returns the text for [`Node::explain`](crate::Node::explain).
+pub(crate) fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
+    let (text, id) = with_evidence(name, shared, word, now, |evidence, id| (sentence(evidence), id));
     let black_hole = id.and_then(|id| shared.black_hole(&id)).map(|drops| drops.explanation().to_owned());
     let rate_limited = id.and_then(|id| shared.rate_limited(&id)).and_then(|report| *report.borrow());
     let rate_limited = rate_limited.and_then(|report| report.explanation(now));
@@ -97,7 +142,7 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
 /// Describes the conditions on this node's own network that affect its paths.
 fn obstacles(name: &str, shared: &Shared) -> Vec<String> {
     let mut found = Vec::new();
-    if let Some(error) = shared.server_error() {
+    if let Some(error) = shared.server_problem() {
         found.push(format!(
             "{name} is disconnected from the server and cannot tell which peers are online: {error}"
         ));
@@ -110,15 +155,6 @@ fn obstacles(name: &str, shared: &Shared) -> Vec<String> {
             found.push(format!("{name} is on an IPv6-only network and reaches IPv4 through NAT64"));
         }
     }
-    found.extend(shared.no_udp().map(|cause| match cause {
-        NoUdp::Blocked(port) => {
-            format!(
-                "{name} gets no response from UDP port {port} on the server (to enable direct paths, allow \
-                 UDP on the node's network and on the server)"
-            )
-        }
-        NoUdp::RelayOnly => format!("{name} is configured to use only the relay"),
-    }));
     found
 }
 
@@ -145,14 +181,15 @@ mod tests {
         let peer = Peer { id: bob, name: "bob".to_owned(), class, relayed: false };
         shared.publish(crate::Event::PeerJoined(peer));
         shared.with_connect_history(|history| history.note(now, bob, Outcome::Failed));
-        let text = "alice (offline) is behind a port-restricted NAT; bob is publicly reachable; a connection \
-                    attempt 0 ms ago found no direct path: their NATs allow a direct path, so the likely \
-                    cause is a firewall or packet loss";
+        let text = "alice (offline) is behind a port-restricted NAT; bob is listed as publicly reachable; a \
+                    connection attempt 0 ms ago found no direct path: bob may only be declared PUBLIC, so \
+                    check that its firewall allows inbound UDP";
         assert_eq!(told("bob"), text);
         assert_eq!(told(&bob.to_string()), text);
         // Simulate an introduction, which reveals the peer's NAT behavior.
         let symmetric = meetpoint_proto::Mapping::AddressAndPortDependent;
-        shared.set_peer_behavior(bob, NatBehavior { mapping: Some(symmetric), ..behavior });
+        let behavior = Some(NatBehavior { mapping: Some(symmetric), ..behavior });
+        shared.note_introduction(OwnNetwork::default(), bob, Sighting { behavior, ..Sighting::default() });
         shared.publish(crate::Event::PeerJoined(Peer {
             id: bob,
             name: "bob".to_owned(),

@@ -43,7 +43,7 @@ use super::undelivered::Undelivered;
 use crate::quic::close_reason::{CloseReason, is_local};
 use crate::quic::datagrams::Datagrams;
 use crate::quic::datagrams::outgoing::Outgoing;
-use crate::quic::phrases::{DENIED, NODE_DROPPED, NODE_LEAVES, PATH_LOST};
+use crate::quic::phrases::{LAPSED, NODE_DROPPED, NODE_LEAVES, PATH_LOST};
 use crate::quic::streams::Streams;
 use crate::quic::{self, Delivery, Flow, ROOM_PROTOCOL};
 
@@ -112,7 +112,7 @@ impl Connections {
     /// Corrects the reason for a lost peer. Peers silently drop their paths to a node without a
     /// valid pass, which looks like a network failure.
     pub(super) fn cause_of_loss(&self, reason: &'static str) -> &'static str {
-        if reason == PATH_LOST && self.is_pass_rejected.load(Relaxed) { DENIED } else { reason }
+        if reason == PATH_LOST && self.is_pass_rejected.load(Relaxed) { LAPSED } else { reason }
     }
 
     /// Returns the reason the node is shutting down, or `None` if it is still running.

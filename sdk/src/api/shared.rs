@@ -19,9 +19,12 @@ use web_time::Instant;
 
 use super::connect_history::ConnectHistory;
 use super::event::{Classification, Event, Events, Peer};
+use super::explain::{OwnNetwork, Sighting};
 use super::path_info::PathInfo;
 use super::peer_ref::PeerKey;
 use super::room::{Messengers, RoomMates};
+use super::standing::Standing;
+use super::state::NodeState;
 use crate::quic::HandshakeQueue;
 use crate::server::stream::OpenOptions;
 use crate::socket::keyed_notify::KeyedNotify;
@@ -34,6 +37,7 @@ const EVENT_QUEUE: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Shared {
     state: Mutex<State>,
+    summary: watch::Receiver<NodeState>,
     /// The options for opening a stream to the current server, or `None` while disconnected.
     server: watch::Sender<Option<OpenOptions>>,
     /// Notifies the driver of peers that are no longer in use.
@@ -48,6 +52,8 @@ pub(crate) struct Shared {
     /// Notified when a peer goes offline.
     pub(super) departures: KeyedNotify<PeerKey>,
     pub(crate) is_suspended: AtomicBool,
+    /// Whether the node has a session, but the server has stopped responding.
+    pub(crate) is_server_overdue: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -55,15 +61,11 @@ struct State {
     /// Set to `None` when the node shuts down, which ends all subscriptions. The queue is only
     /// allocated for the first subscriber.
     events: Option<OnceLock<broadcast::Sender<Event>>>,
-    joined: Option<Event>,
+    standing: Standing,
+    /// Publishes the summary of `standing`. Dropping it at shutdown wakes all who wait for a change.
+    summary: Option<watch::Sender<NodeState>>,
     /// When the node last reconnected to a server.
     rejoined_at: Option<Instant>,
-    /// The latest [`Event::Disconnected`], until the node has rejoined.
-    disconnected: Option<Event>,
-    /// The [`Event::TaskFailed`] that shut the node down, if any.
-    task_failed: Option<Event>,
-    classification: Option<Classification>,
-    behavior: Option<NatBehavior>,
     history: ConnectHistory,
     membership: Option<MembershipCertificate>,
     /// Whether access rules or a pass restrict the node to its home server.
@@ -83,13 +85,23 @@ struct State {
     /// The URLs of the cluster's servers, as last reported by a server.
     known_servers: Vec<String>,
     peers: SortedMap<NodeId, Peer>,
-    /// The NAT behavior of online peers, learned from introductions.
-    peer_behaviors: HashMap<NodeId, NatBehavior>,
+    /// The networks of online peers, learned from introductions.
+    sightings: HashMap<NodeId, Sighting>,
+    own_network: OwnNetwork,
     paths: HashMap<NodeId, PeerPath>,
     uses: HashMap<NodeId, Weak<PeerUse>>,
 }
 
 impl State {
+    fn update_summary(&self) {
+        let Some(sender) = &self.summary else { return };
+        let summary = self.standing.summary(self.server_error.as_deref());
+
+        if *sender.borrow() != summary {
+            sender.send_replace(summary);
+        }
+    }
+
     /// Removes a lost path that no connection is watching.
     fn prune_path(&mut self, peer: &NodeId) {
         let Some(known) = self.paths.get(peer) else { return };
@@ -170,14 +182,13 @@ impl Drop for PeerUse {
 impl Shared {
     pub(crate) fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<Unused>) {
         let (unused, receiver) = mpsc::unbounded_channel();
+        let standing = Standing::default();
+        let (summary_sender, summary) = watch::channel(standing.summary(None));
         let state = State {
             events: Some(OnceLock::new()),
-            joined: None,
+            standing,
+            summary: Some(summary_sender),
             rejoined_at: None,
-            disconnected: None,
-            task_failed: None,
-            classification: None,
-            behavior: None,
             history: ConnectHistory::default(),
             membership: None,
             needs_home: false,
@@ -190,13 +201,15 @@ impl Shared {
             no_udp: None,
             known_servers: Vec::new(),
             peers: SortedMap::new(),
-            peer_behaviors: HashMap::new(),
+            sightings: HashMap::new(),
+            own_network: OwnNetwork::default(),
             paths: HashMap::new(),
             uses: HashMap::new(),
         };
         (
             Arc::new(Self {
                 state: Mutex::new(state),
+                summary,
                 server: watch::Sender::new(None),
                 unused,
                 traced_connects: Causes::default(),
@@ -206,6 +219,7 @@ impl Shared {
                 messengers: Messengers::new(),
                 departures: KeyedNotify::default(),
                 is_suspended: AtomicBool::new(false),
+                is_server_overdue: AtomicBool::new(false),
             }),
             receiver,
         )
@@ -215,25 +229,11 @@ impl Shared {
     /// new subscriber sees each event exactly once.
     pub(crate) fn publish(&self, event: Event) {
         let mut state = self.state.lock();
+        state.standing.apply(&event);
+        state.update_summary();
+
         match &event {
-            Event::Joined { .. } => {
-                state.rejoined_at = state.joined.is_some().then(Instant::now);
-                state.joined = Some(event.clone());
-                state.disconnected = None;
-                state.peers.clear();
-                state.peer_behaviors.clear();
-                // The classification is valid for one session only, and a new session has started.
-                state.classification = None;
-            }
-            Event::Disconnected { .. } => state.disconnected = Some(event.clone()),
-            Event::TaskFailed(_) => state.task_failed = Some(event.clone()),
-            Event::Classified(found) => state.classification = Some(*found),
-            Event::Behavior(found) => state.behavior = Some(*found),
-            Event::ClusterChanged { effective: now } => {
-                if let Some(Event::Joined { effective, .. }) = &mut state.joined {
-                    *effective = *now;
-                }
-            }
+            Event::Joined { again, .. } => state.rejoined_at = again.then(Instant::now),
             Event::PeerJoined(peer) => {
                 state.peers.insert(peer.id, peer.clone());
             }
@@ -243,7 +243,7 @@ impl Shared {
                 for key in PeerKey::both(*id, &name.unwrap_or_default()) {
                     self.departures.notify(&key);
                 }
-                state.peer_behaviors.remove(id);
+                state.sightings.remove(id);
             }
             _ => {}
         }
@@ -258,7 +258,9 @@ impl Shared {
         self.set_server(None, false);
         let mut state = self.state.lock();
         state.events = None;
-        state.disconnected = None;
+        state.standing.end();
+        state.update_summary();
+        state.summary = None;
         state.peers.clear();
         state.paths.clear();
     }
@@ -311,11 +313,24 @@ impl Shared {
     }
 
     pub(crate) fn set_server_error(&self, error: Option<String>) {
-        self.state.lock().server_error = error;
+        let mut state = self.state.lock();
+        let has_failed = error.is_some();
+        state.server_error = error;
+
+        // Success is published by the event that follows.
+        if has_failed {
+            state.update_summary();
+        }
     }
 
     pub(crate) fn server_error(&self) -> Option<String> {
         self.state.lock().server_error.clone()
+    }
+
+    /// Like [`Self::server_error`], but also reports a connection that has not timed out yet.
+    pub(super) fn server_problem(&self) -> Option<String> {
+        let silence = "the server has stopped responding, or this node's network is down";
+        self.server_error().or_else(|| self.is_server_overdue.load(Relaxed).then(|| silence.to_owned()))
     }
 
     /// Returns a watch channel that holds the node's current server.
@@ -325,10 +340,7 @@ impl Shared {
 
     pub(crate) fn subscribe(&self) -> Events {
         let state = self.state.lock();
-        let classified = state.classification.map(Event::Classified);
-        let peers = state.peers.values().cloned().map(Event::PeerJoined);
-        let present = state.joined.clone().into_iter().chain(classified).chain(peers);
-        let present = present.chain(state.disconnected.clone()).chain(state.task_failed.clone()).collect();
+        let present = state.standing.replay(state.peers.values().cloned().map(Event::PeerJoined)).collect();
         let receiver = match &state.events {
             Some(events) => events.get_or_init(|| broadcast::Sender::new(EVENT_QUEUE)).subscribe(),
             // The sender is dropped immediately, so the stream ends after the current state.
@@ -337,28 +349,41 @@ impl Shared {
         Events::new(present, receiver)
     }
 
+    /// Returns a watch channel for the node's state, with the current value marked as seen.
+    pub(crate) fn summary(&self) -> watch::Receiver<NodeState> {
+        let mut summary = self.summary.clone();
+        summary.mark_unchanged();
+        summary
+    }
+
     pub(crate) fn classification(&self) -> Option<Classification> {
-        self.state.lock().classification
+        self.state.lock().standing.classification
     }
 
     /// Returns the behavior of this node's NAT, if it is known.
     pub(crate) fn behavior(&self) -> Option<NatBehavior> {
-        self.state.lock().behavior
+        self.state.lock().standing.behavior
     }
 
-    /// Records the NAT behavior of a peer, if that peer is online.
-    pub(crate) fn set_peer_behavior(&self, peer: NodeId, behavior: NatBehavior) {
-        self.room_mates.set_behavior(peer, behavior);
+    /// Records the networks of both nodes of an introduction. The peer's is only kept while it is
+    /// online.
+    pub(crate) fn note_introduction(&self, own: OwnNetwork, peer: NodeId, sighting: Sighting) {
+        self.room_mates.set_sighting(peer, &sighting);
 
         let mut state = self.state.lock();
+        state.own_network = own;
         if state.peers.contains_key(&peer) {
-            state.peer_behaviors.insert(peer, behavior);
+            state.sightings.insert(peer, sighting);
         }
     }
 
-    pub(crate) fn peer_behavior(&self, peer: &NodeId) -> Option<NatBehavior> {
-        let listed = self.state.lock().peer_behaviors.get(peer).copied();
-        listed.or_else(|| self.room_mates.behavior(peer))
+    pub(super) fn own_network(&self) -> OwnNetwork {
+        self.state.lock().own_network.clone()
+    }
+
+    pub(super) fn sighting(&self, peer: &NodeId) -> Option<Sighting> {
+        let listed = self.state.lock().sightings.get(peer).cloned();
+        listed.or_else(|| self.room_mates.sighting(peer))
     }
 
     /// Runs `act` with exclusive access to the history of connection attempts.
@@ -395,10 +420,7 @@ impl Shared {
     }
 
     pub(crate) fn network(&self) -> Option<(ClusterNetwork, EffectiveNetwork)> {
-        match &self.state.lock().joined {
-            Some(Event::Joined { kind, effective, .. }) => Some((*kind, *effective)),
-            _ => None,
-        }
+        self.state.lock().standing.network()
     }
 
     pub(crate) fn set_membership(&self, membership: MembershipCertificate) {

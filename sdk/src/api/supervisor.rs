@@ -15,7 +15,7 @@ use super::permit::{Direction, allows, denied};
 use super::shared::PeerUse;
 use super::undelivered::Undelivered;
 use crate::quic::close_reason::CloseReason;
-use crate::quic::phrases::{DENIED, LINGER_EXPIRED, NODE_DROPPED, NODE_FAILED, STALLED};
+use crate::quic::phrases::{DENIED, LAPSED, LINGER_EXPIRED, NODE_DROPPED, NODE_FAILED, STALLED};
 use crate::quic::{CLOSE_LOST, Quic, is_turned_away, linger};
 
 /// How long a graceful close waits for an unresponsive peer. This is long enough to repair a path.
@@ -54,7 +54,9 @@ impl Supervisor {
                 biased;
                 _ = quic.closed() => End::Closed,
                 () = node.aborting.cancelled() => End::Lost(node.end_reason().unwrap_or_default()),
-                () = denied(permit.clone(), is_allowed) => End::Lost(DENIED),
+                () = denied(permit.clone(), is_allowed) => {
+                    End::Lost(if self.endpoint.paths().has_lapsed(&self.state.peer) { LAPSED } else { DENIED })
+                }
                 never = outgoing.run() => match never {},
                 never = blocked_opens.warn_if_stuck(&identity.name, protocol, limits) => match never {},
                 reason = lost => End::Lost(node.cause_of_loss(reason)),

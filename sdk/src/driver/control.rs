@@ -4,12 +4,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use meetpoint_agent::{Input, Limit, Trial};
-use meetpoint_proto::addr;
-use meetpoint_proto::wire::{ClientMessage, ServerMessage};
+use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
+use meetpoint_proto::{Code, addr};
 use tokio::sync::mpsc;
 use web_time::Instant;
 
 use super::{Driver, Stage};
+use crate::api::explain::{OwnNetwork, Sighting};
 use crate::network::interfaces::{self, Gateway};
 use crate::server::control::{self, Channel, ControlEvent};
 use crate::server::stream::ClosesConnections;
@@ -232,6 +233,14 @@ impl Driver {
                     self.on_control_opened(addr::unmap(local), addr::unmap(remote));
                 }
             }
+            ControlEvent::Message(ServerMessage::Rejected(refusal))
+                if self.may_have_private_route(&refusal) =>
+            {
+                self.link.close_channel();
+                self.set_failure(Some(ConnectFailure::Refused(refusal)));
+                self.link.is_websocket_silent = false;
+                self.feed(Input::ControlClosed);
+            }
             ControlEvent::Message(message) => {
                 self.link.is_websocket_silent = false;
                 self.inspect_message(&message);
@@ -239,6 +248,16 @@ impl Driver {
             }
             ControlEvent::Closed(error) => self.on_control_closed(error),
         }
+    }
+
+    /// Returns `true` once if a private cluster rejects the node's public address, and the server's
+    /// name may also have a private one. This is common on a home network with global IPv6.
+    fn may_have_private_route(&self, refusal: &Refusal) -> bool {
+        let server = self.parts.servers.get(self.link.server);
+
+        refusal.code == Code::PublicNodeInPrivateCluster
+            && server.is_some_and(|options| options.server.host.parse::<IpAddr>().is_err())
+            && self.parts.egress.prefer_private()
     }
 
     fn on_control_opened(&mut self, local: SocketAddr, remote: SocketAddr) {
@@ -287,9 +306,14 @@ impl Driver {
             ServerMessage::Introduction(introduction) => {
                 let peer = introduction.certificate.node_id;
                 self.note_arrival(peer, &introduction.certificate.name);
-                if let Some(behavior) = introduction.peer {
-                    self.parts.shared.set_peer_behavior(peer, behavior);
-                }
+
+                let observed = self.parts.agent.observed_addrs();
+                let own = OwnNetwork {
+                    ips: observed.iter().map(SocketAddr::ip).filter(|ip| addr::is_public(*ip)).collect(),
+                    alternate_stun_port: self.parts.agent.alternate_stun_port(),
+                };
+                self.parts.shared.note_introduction(own, peer, Sighting::of_peer(introduction));
+
                 if let Some(traceparent) = &introduction.traceparent {
                     self.parts.shared.traced_introductions.note(peer, traceparent);
                 }

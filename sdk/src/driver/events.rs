@@ -1,5 +1,6 @@
 //! Applies the agent's events to the node's state, and publishes them to the application.
 
+use meetpoint_agent::Event as AgentEvent;
 use meetpoint_proto::NodeId;
 use web_time::Instant;
 
@@ -10,48 +11,8 @@ use crate::sources::pool::ConnectFailure;
 
 impl Driver {
     /// Updates the node's state, and then publishes the event unless it is internal.
-    pub(super) fn publish(&mut self, mut event: meetpoint_agent::Event) {
-        use meetpoint_agent::Event as AgentEvent;
-
-        match &mut event {
-            AgentEvent::Joined { .. } => {
-                // A new leader resumes the node without a new certificate.
-                self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
-                self.parts.connections.set_pass_rejected(false);
-                self.set_failure(None);
-                self.learn_servers();
-                let server = self.parts.servers.get(self.link.server()).cloned();
-                self.parts.shared.set_server(server, self.parts.agent.is_at_home());
-                self.parts.sources.set_has_server(true);
-            }
-            AgentEvent::Disconnected { refusal, .. } => {
-                self.parts.shared.set_server(None, false);
-                self.parts.sources.set_has_server(false);
-                if let Some(refusal) = refusal {
-                    self.note_rejected_pass(refusal);
-                    self.set_failure(Some(ConnectFailure::Refused(refusal.clone())));
-                }
-            }
-            AgentEvent::Peer(peer) => {
-                self.parts.mux.paths().set_departure(&peer.id, None);
-                self.note_arrival(peer.id, &peer.name);
-                if let Some(process) = peer.process {
-                    if self.parts.mux.paths().process(&peer.id).is_some_and(|known| known != process) {
-                        self.outdate(&peer.id);
-                    }
-                    self.parts.mux.paths().set_process(&peer.id, process);
-                }
-            }
-            AgentEvent::PeerLeft { id, silent } => {
-                self.outdate(id);
-                self.parts.mux.paths().forget_process(id);
-                if !*silent {
-                    self.note_departure(*id);
-                }
-            }
-            AgentEvent::PeerRemoved(id) => self.parts.mux.paths().set_departure(id, Some(Departure::Removed)),
-            _ => {}
-        }
+    pub(super) fn publish(&mut self, mut event: AgentEvent) {
+        self.apply(&mut event);
 
         let has_joined = matches!(event, AgentEvent::Joined { .. });
         self.parts.shared.publish(match event {
@@ -80,6 +41,9 @@ impl Driver {
             AgentEvent::PeerExpired(id) => {
                 return self.parts.mux.paths().set_departure(&id, Some(Departure::Expired));
             }
+            AgentEvent::AccessLapsed(id) => {
+                return self.parts.mux.paths().set_departure(&id, Some(Departure::Lapsed));
+            }
             AgentEvent::PeerRenamed(id) => return self.rename_peer(&id),
             AgentEvent::Disconnected { refusal, retry_in } => Event::Disconnected { refusal, retry_in },
         });
@@ -88,6 +52,51 @@ impl Driver {
         // first.
         if has_joined {
             self.parts.stage.send_replace(Stage::Joined);
+        }
+    }
+
+    /// Applies the parts of an event that concern the driver.
+    fn apply(&mut self, event: &mut AgentEvent) {
+        match event {
+            AgentEvent::Joined { .. } => {
+                // A new leader resumes the node without a new certificate.
+                self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
+                self.parts.connections.set_pass_rejected(false);
+                self.set_failure(None);
+                self.learn_servers();
+                let server = self.parts.servers.get(self.link.server()).cloned();
+                self.parts.shared.set_server(server, self.parts.agent.is_at_home());
+                self.parts.sources.set_has_server(true);
+            }
+            AgentEvent::Disconnected { refusal, .. } => {
+                self.parts.shared.set_server(None, false);
+                self.parts.sources.set_has_server(false);
+                if let Some(refusal) = refusal {
+                    self.note_rejected_pass(refusal);
+                    self.set_failure(Some(ConnectFailure::Refused(refusal.clone())));
+                } else if self.parts.shared.server_error().is_none() {
+                    self.set_failure(Some(ConnectFailure::Broke));
+                }
+            }
+            AgentEvent::Peer(peer) => {
+                self.parts.mux.paths().set_departure(&peer.id, None);
+                self.note_arrival(peer.id, &peer.name);
+                if let Some(process) = peer.process {
+                    if self.parts.mux.paths().process(&peer.id).is_some_and(|known| known != process) {
+                        self.outdate(&peer.id);
+                    }
+                    self.parts.mux.paths().set_process(&peer.id, process);
+                }
+            }
+            AgentEvent::PeerLeft { id, silent } => {
+                self.outdate(id);
+                self.parts.mux.paths().forget_process(id);
+                if !*silent {
+                    self.note_departure(*id);
+                }
+            }
+            AgentEvent::PeerRemoved(id) => self.parts.mux.paths().set_departure(id, Some(Departure::Removed)),
+            _ => {}
         }
     }
 

@@ -1,5 +1,7 @@
 //! Performs the actions that the agent (the node's sans-I/O state machine) requests.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use meetpoint_agent::{Input, Output};
 use meetpoint_proto::explain::RateLimited;
 use web_time::Instant;
@@ -77,6 +79,7 @@ impl Driver {
         let blocked = self.parts.agent.blocked_udp_port().map(NoUdp::Blocked);
         self.parts.shared.set_no_udp(self.parts.is_relay_only.then_some(NoUdp::RelayOnly).or(blocked));
         self.parts.shared.set_has_relay(self.parts.agent.has_relay());
+        self.parts.shared.is_server_overdue.store(self.parts.agent.is_server_overdue(), Relaxed);
     }
 
     fn set_relay_quota(&self, exhausted: bool) {

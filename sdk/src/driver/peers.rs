@@ -101,7 +101,7 @@ impl Driver {
         }
 
         // The agent has verified a new pass, or it would not accept the peer.
-        if self.parts.mux.paths().has_expired(&peer) {
+        if self.parts.mux.paths().has_expired(&peer) || self.parts.mux.paths().has_lapsed(&peer) {
             self.parts.mux.paths().set_departure(&peer, None);
         }
 

@@ -23,7 +23,7 @@
 use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use meetpoint_io::dial::{Dial, Gate, GateFuture};
 use meetpoint_io::nat64::Nat64;
@@ -96,6 +96,8 @@ pub(crate) fn fresh_socket(ipv6: bool) -> io::Result<UdpSocket> {
 pub(crate) struct Egress {
     sealed: bool,
     blocked: AtomicU64,
+    /// Whether a host's private addresses are tried before its public ones.
+    prefers_private: AtomicBool,
     lookups: Lookups,
     pub(crate) proxy: ProxySetting,
     pub(crate) nat64: NodeNat64,
@@ -240,8 +242,16 @@ impl Egress {
             for address in &mut found {
                 address.set_port(port);
             }
+            if self.prefers_private.load(Ordering::Relaxed) {
+                found.sort_by_key(|address| addr::is_public(address.ip()));
+            }
             self.passing(&found)
         })
+    }
+
+    /// Makes all further connections try private addresses first. Returns whether that is a change.
+    pub(crate) fn prefer_private(&self) -> bool {
+        !self.prefers_private.swap(true, Ordering::Relaxed)
     }
 
     fn passing(&self, found: &[SocketAddr]) -> io::Result<Vec<SocketAddr>> {

@@ -8,7 +8,7 @@ use quinn::{ConnectionError, TransportErrorCode};
 
 use super::error::is_refusal;
 use super::phrases::{
-    BUSY, DENIED, LINGER_EXPIRED, NO_SERVER, NODE_DROPPED, NODE_FAILED, NODE_LEAVES, NOT_ACCEPTED,
+    BUSY, DENIED, LAPSED, LINGER_EXPIRED, NO_SERVER, NODE_DROPPED, NODE_FAILED, NODE_LEAVES, NOT_ACCEPTED,
     NOT_PERMITTED, OVER_BUDGET, PASS_EXPIRED, PATH_LOST, PEER_LEFT, PEER_REMOVED, PEER_RESTARTED, REJECTED,
     STALLED, UNHEARD,
 };
@@ -100,6 +100,10 @@ pub enum CloseReason {
     /// expired.
     #[error("{PASS_EXPIRED}")]
     PeerPassExpired,
+    /// The pass (JWT) of either node has expired, or a node that is subject to access rules has
+    /// been disconnected from the server for too long. Access resumes when that node rejoins.
+    #[error("{LAPSED}")]
+    AccessExpired,
 }
 
 impl CloseReason {
@@ -136,6 +140,7 @@ impl CloseReason {
                 | Self::Reset
                 | Self::OverBudget
                 | Self::PeerPassExpired
+                | Self::AccessExpired
         )
     }
 
@@ -159,6 +164,7 @@ impl CloseReason {
             Self::ProtocolViolation => "protocol_violation",
             Self::OverBudget => "over_budget",
             Self::PeerPassExpired => "peer_pass_expired",
+            Self::AccessExpired => "access_expired",
         }
     }
 
@@ -194,6 +200,7 @@ impl CloseReason {
         Some(match phrase {
             NODE_LEAVES | NODE_DROPPED | NODE_FAILED | NO_SERVER => Self::NodeEnded,
             DENIED => Self::AccessRevoked,
+            LAPSED => Self::AccessExpired,
             PATH_LOST => Self::PathLost,
             PEER_LEFT => Self::PeerLeft,
             PEER_RESTARTED => Self::PeerRestarted,
@@ -216,7 +223,8 @@ impl CloseReason {
             BUSY => Self::PeerBusy,
             OVER_BUDGET => Self::OverBudget,
             NOT_ACCEPTED => Self::NotAccepted,
-            DENIED | NOT_PERMITTED | PASS_EXPIRED => Self::AccessRevoked,
+            DENIED | NOT_PERMITTED => Self::AccessRevoked,
+            LAPSED | PASS_EXPIRED => Self::AccessExpired,
             PATH_LOST | PEER_LEFT => Self::PathLost,
             PEER_REMOVED | PEER_RESTARTED => Self::Removed,
             UNHEARD | STALLED | LINGER_EXPIRED => Self::TimedOut,

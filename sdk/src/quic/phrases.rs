@@ -20,6 +20,8 @@ pub(crate) const NOT_PERMITTED: &str = "no access rule allows this connection";
 
 /// The access rules no longer allow an open connection.
 pub(crate) const DENIED: &str = "the server no longer permits this connection";
+pub(crate) const LAPSED: &str =
+    "access has expired, because a pass (JWT) was not renewed or a node was disconnected for too long";
 
 /// The pass of a verified peer has expired.
 pub(crate) const PASS_EXPIRED: &str =

@@ -128,6 +128,8 @@ pub(crate) enum Departure {
     Removed,
     /// This node verifies its peers, and the peer's pass has expired.
     Expired,
+    /// The server has suspended the pair's access until one of the two nodes rejoins.
+    Lapsed,
 }
 
 #[derive(Debug)]
@@ -296,6 +298,10 @@ impl PathTable {
 
     pub(crate) fn has_expired(&self, peer: &NodeId) -> bool {
         self.departure(peer) == Some(Departure::Expired)
+    }
+
+    pub(crate) fn has_lapsed(&self, peer: &NodeId) -> bool {
+        self.departure(peer) == Some(Departure::Lapsed)
     }
 
     /// Returns whether the server has reported that `peer` has shut down.

@@ -218,8 +218,7 @@ pub fn report(bytes: &[u8]) {
         present: presence >> at & 1 == 0,
         class: classes[at],
         behavior: behaviors[at],
-        polls: false,
-        page: false,
+        ..Party::default()
     };
     let parties = [party(0, "alice"), party(1, "bob")];
     assert_eq!(prospect(&parties[0], &parties[1]), prospect(&parties[1], &parties[0]), "{parties:?}");

@@ -26,6 +26,12 @@ impl World {
             Arrival::PeerEvent(peer_event) => self.peer_event(peer_event),
             // The server is dead.
             Arrival::AtServer { .. } | Arrival::ToServer { .. } if self.introducers.is_server_dead => {}
+            Arrival::AtServer { .. } if self.is_stun_blocked => {}
+            Arrival::AtServerFromLan { listener, from, local, payload } => {
+                self.addressed_on_lan = Some(local);
+                self.arrive(Arrival::AtServer { listener, from, payload });
+                self.addressed_on_lan = None;
+            }
             Arrival::AtServer { listener, from, payload } => {
                 self.tap.iter_mut().for_each(|tap| tap.push((None, from, payload.clone())));
                 self.note(1, from, &payload);
@@ -108,10 +114,15 @@ impl World {
     }
 
     pub(super) fn at_host(&mut self, site: usize, from: SocketAddr, to: SocketAddr, payload: &[u8]) {
-        let mut nodes = self.nodes.iter().enumerate();
+        let contained = self.enter_container(site, from, to);
+        let mut nodes = self.nodes.iter().enumerate().filter(|(_, node)| !node.is_unplugged);
         let found = nodes.find_map(|(index, node)| {
-            let is_here = node.site == site && node.has_ip(to.ip());
-            Some((index, node.socket_at(to.port()).filter(|_| is_here)?))
+            let port = match contained {
+                Some((inside, port)) if inside == index => port,
+                _ if node.container.is_none() && node.site == site && node.has_ip(to.ip()) => to.port(),
+                _ => return None,
+            };
+            Some((index, node.socket_at(port)?))
         });
         let Some((index, socket)) = found else { return };
         self.tap.iter_mut().for_each(|tap| tap.push((Some(index), from, payload.to_vec())));

@@ -47,6 +47,9 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(45);
 const REMAP_NOTICE_TIMEOUT: Duration = Duration::from_secs(22);
 /// A connection is broken again only after this time, because an earlier break would make the node back off for long.
 const MIN_STABLE_TIME: Duration = Duration::from_secs(40);
+/// Timeout for a rejected node to return once the rules allow it. It may be in the middle of a
+/// probation, followed by the longest backoff.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(135);
 /// How late a verdict may be.
 const MAX_VERDICT_DELAY: Duration = Duration::from_secs(8);
 
@@ -72,10 +75,12 @@ pub enum Flaw {
     MovesDontMatter,
     /// Relayed nodes are always kept.
     RelayedStay,
+    /// Every rejection is final.
+    NoRetries,
 }
 
 impl Flaw {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::NoProbation,
         Self::LoopbackStays,
         Self::RestrictedIsOpen,
@@ -83,6 +88,7 @@ impl Flaw {
         Self::TokensLast,
         Self::MovesDontMatter,
         Self::RelayedStay,
+        Self::NoRetries,
     ];
 }
 
@@ -99,6 +105,19 @@ enum Expectation {
     In { settled: Duration },
     /// A member till `from` (if it had been one before), gone by `by`.
     Leaving { from: Duration, by: Duration, reason: Code },
+    /// Rejected, but still trying. From `settled` on, it is a member if the rules allow that.
+    Retrying { settled: Duration },
+    /// Rejected for good.
+    Out,
+}
+
+/// Whether a node has satisfied the rules of a public cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Passed {
+    No,
+    /// The rules allowed it, but perhaps not for long enough.
+    Perhaps,
+    Yes,
 }
 
 /// A node as the model sees it.
@@ -112,6 +131,8 @@ struct ModelNode {
     /// The source address of the node's control connection.
     source: IpAddr,
     joined: Duration,
+    has_joined: bool,
+    passed_public: Passed,
     expectation: Expectation,
 }
 
@@ -209,16 +230,18 @@ impl History {
         for _ in 0..3 {
             self.new_node();
         }
+        self.note_chances();
         for _ in 0..STEPS {
-            let pause = self.rng.pick(&[3, 25, 100]);
+            let pause = self.rng.pick(&[3, 25, 140]);
             self.rest(Duration::from_secs(pause));
             self.compare();
             if !self.divergences.is_empty() {
                 break;
             }
             self.step();
+            self.note_chances();
         }
-        self.rest(Duration::from_secs(100));
+        self.rest(Duration::from_secs(140));
         self.compare();
         let Self { seed, mut story, outcomes, mut divergences, mut world, .. } = self;
         divergences.append(&mut world.violations);
@@ -251,6 +274,21 @@ impl History {
                     self.token += 1;
                     self.note("the join token rotates");
                 }
+            }
+        }
+    }
+
+    /// Notes that any step can let a node pass the rules.
+    fn note_chances(&mut self) {
+        let settled = self.world.now() + RETURN_TIMEOUT;
+        for at in self.alive() {
+            let may_pass = self.world.effective() == EffectiveNetwork::Public && self.expected(at).is_ok();
+            let subject = &mut self.subjects[at];
+            if may_pass {
+                subject.passed_public = subject.passed_public.max(Passed::Perhaps);
+            }
+            if matches!(subject.expectation, Expectation::Retrying { .. }) {
+                subject.expectation = Expectation::Retrying { settled };
             }
         }
     }
@@ -330,8 +368,7 @@ impl History {
     // The nodes' actions.
 
     fn alive(&self) -> Vec<usize> {
-        let is_alive = |at: &usize| !matches!(self.subjects[*at].expectation, Expectation::Leaving { by, .. } if by <= self.world.now());
-        (0..self.subjects.len()).filter(is_alive).collect()
+        (0..self.subjects.len()).filter(|at| self.subjects[*at].expectation != Expectation::Out).collect()
     }
 
     /// Picks a node that has been connected for long enough.
@@ -370,12 +407,23 @@ impl History {
         };
         let node_addr = named.map(|ip| SocketAddr::new(ip, 40_000));
         self.note(&format!("node {number} starts at {ip}, declared {declared:?}, named {named:?}"));
-        let claims = Claims { declared, node_addr };
+        let claims = Claims { declared, node_addr, container: None };
         self.world.add_node_as(site, ip, 24, KEYS[number].clone(), claims);
         let source = self.world.source(number);
         let (joined, token) = (self.world.now(), self.token);
         let expectation = Expectation::In { settled: joined + SETTLE_TIMEOUT };
-        self.subjects.push(ModelNode { site, ip, declared, named, token, source, joined, expectation });
+        self.subjects.push(ModelNode {
+            site,
+            ip,
+            declared,
+            named,
+            token,
+            source,
+            joined,
+            has_joined: false,
+            passed_public: Passed::No,
+            expectation,
+        });
         self.joins(number);
     }
 
@@ -507,6 +555,10 @@ impl History {
 
     fn joins_as_from(&mut self, at: usize, now: Duration) {
         let subject = &mut self.subjects[at];
+        if matches!(subject.expectation, Expectation::Retrying { .. }) {
+            return;
+        }
+
         let source = subject.source;
         subject.joined = now;
         let is_revoked = subject.token != self.token && self.flaw != Flaw::TokensLast;
@@ -515,6 +567,8 @@ impl History {
             by: now + by + MAX_VERDICT_DELAY,
             reason,
         };
+        self.subjects[at].has_joined |=
+            !is_revoked && !matches!(self.answer(at, source), Admission::Reject(_));
         self.subjects[at].expectation = match (self.answer(at, source), self.expected(at)) {
             (Admission::Reject(reason), _) => leaving(Duration::ZERO, JOIN_TIMEOUT, reason),
             _ if is_revoked => leaving(Duration::ZERO, JOIN_TIMEOUT, Code::BadToken),
@@ -529,7 +583,7 @@ impl History {
     /// Something changed for a member where it is; it shows after `delay`.
     fn changed(&mut self, at: usize, delay: Duration, anew: bool) {
         let now = self.world.now();
-        if matches!(self.subjects[at].expectation, Expectation::Leaving { by, .. } if by <= now) {
+        if matches!(self.subjects[at].expectation, Expectation::Out | Expectation::Retrying { .. }) {
             return;
         }
         let probation = if self.flaw == Flaw::NoProbation { Duration::ZERO } else { PROBATION };
@@ -576,24 +630,73 @@ impl History {
         if expected != Ok(self.world.effective()) {
             self.diverge(&format!("the cluster is {}, expected was {expected:?}", self.world.effective()));
         }
-        for at in 0..self.subjects.len() {
-            if let Some(difference) = self.difference(at) {
+        for at in self.alive() {
+            if let Some(difference) = self.follow_rejection(at).err().or_else(|| self.difference(at)) {
                 self.diverge(&format!("node {at}: {difference}"));
             }
+
             let now = self.world.now();
-            match self.subjects[at].expectation {
-                Expectation::In { settled } if settled <= now => {
-                    if let Ok(Found { class, evidence, relayed }) = self.expected(at) {
-                        let how = if relayed { "relayed" } else { evidence.as_str() };
-                        self.outcomes.insert(format!("{class} {how}"));
-                    }
+            if matches!(self.subjects[at].expectation, Expectation::In { settled } if settled <= now)
+                && let Ok(Found { class, evidence, relayed }) = self.expected(at)
+            {
+                let how = if relayed { "relayed" } else { evidence.as_str() };
+                self.outcomes.insert(format!("{class} {how}"));
+                if self.world.effective() == EffectiveNetwork::Public {
+                    self.subjects[at].passed_public = Passed::Yes;
                 }
-                Expectation::Leaving { by, reason, .. } if by < now => {
-                    self.outcomes.insert(reason.as_str().to_owned());
-                }
-                Expectation::In { .. } | Expectation::Leaving { .. } => {}
             }
         }
+    }
+
+    /// Checks that a rejected node has ended or is retrying, as its past requires, and follows it
+    /// into that state or back into the cluster.
+    fn follow_rejection(&mut self, at: usize) -> Result<(), String> {
+        let now = self.world.now();
+        let subject = self.subjects[at];
+        let node = &self.world.nodes[at];
+        let ended_with = match &node.over {
+            Some(Ended::Rejected(refusal)) => Some(refusal.code),
+            _ => None,
+        };
+        let is_revoked = subject.token != self.token && self.flaw != Flaw::TokensLast;
+        let passed = |reason| match reason {
+            _ if self.flaw == Flaw::NoRetries => Passed::No,
+            Code::BadToken if is_revoked => Passed::No,
+            Code::BadToken => Passed::Yes,
+            Code::PublicNodeInPrivateCluster if subject.has_joined => Passed::Yes,
+            _ => subject.passed_public,
+        };
+
+        self.subjects[at].expectation = match (subject.expectation, ended_with) {
+            (Expectation::Leaving { by, reason, .. }, Some(code)) if by < now => {
+                if passed(code) == Passed::Yes || (code != reason && code != Code::BadToken) {
+                    return Err(format!("is rejected ({reason}), but it has ended with {code}"));
+                }
+                self.outcomes.insert(reason.as_str().to_owned());
+                Expectation::Out
+            }
+            (Expectation::Leaving { by, reason, .. }, None) if by < now => {
+                if passed(reason) == Passed::No || node.reported.refusal.is_none() {
+                    return Err(format!("is rejected ({reason}), but it reports {:?}", node.reported));
+                }
+                self.outcomes.insert("retrying".to_owned());
+                Expectation::Retrying { settled: now + RETURN_TIMEOUT }
+            }
+            (Expectation::Retrying { .. }, Some(code)) if passed(code) == Passed::Yes => {
+                return Err(format!("is retrying, but it has ended with {code}"));
+            }
+            (Expectation::Retrying { .. }, Some(_)) => Expectation::Out,
+            (Expectation::Retrying { settled }, None) if settled <= now => {
+                self.subjects[at].source = self.world.source(at);
+                if self.expected(at).is_err() {
+                    return Ok(());
+                }
+                self.outcomes.insert("returned".to_owned());
+                Expectation::In { settled }
+            }
+            (unchanged, _) => unchanged,
+        };
+        Ok(())
     }
 
     fn difference(&self, at: usize) -> Option<String> {
@@ -601,16 +704,10 @@ impl History {
         let (subject, node, session) = (&self.subjects[at], &self.world.nodes[at], self.world.session(at));
         let server = session.as_ref().map(|session| (session.class, session.relayed));
         let own = (node.class, node.relayed);
-        if let Expectation::Leaving { by, reason, .. } = subject.expectation
-            && by < now
-        {
-            let told = match &node.over {
-                Some(Ended::Rejected(refusal)) => Some(refusal.code),
-                _ => None,
-            };
-            let is_out = session.is_none() && told == Some(reason);
-            return (!is_out)
-                .then(|| format!("is out ({reason}); the server has {server:?}, it heard {told:?}"));
+        match subject.expectation {
+            Expectation::Out => return server.map(|server| format!("is out, but the server has {server:?}")),
+            Expectation::Retrying { .. } => return None,
+            Expectation::In { .. } | Expectation::Leaving { .. } => {}
         }
         if now < subject.joined + JOIN_TIMEOUT {
             return None;
@@ -619,7 +716,7 @@ impl History {
             return Some(format!("is a member; the server has {server:?}, it is over with {:?}", node.over));
         };
         // While a returning node is being judged, it still reports its former class.
-        if (server != own && server.0.is_some()) || node.effective != Some(self.world.effective()) {
+        if (server != own && server.0.is_some()) || node.reported.network != Some(self.world.effective()) {
             return Some(format!("the server has {server:?}, it was told {own:?}, {:?}", node.effective));
         }
         let Expectation::In { settled } = subject.expectation else { return None };

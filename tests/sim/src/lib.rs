@@ -10,6 +10,7 @@
 
 mod arrivals;
 pub mod case;
+pub mod containers;
 mod detours;
 pub mod history;
 pub mod introducers;
@@ -18,9 +19,11 @@ pub mod nats;
 mod node;
 pub mod oracle;
 mod relays;
+pub mod reported;
 pub mod seeds;
 mod shells;
 mod transport;
+pub mod upgrades;
 pub mod world;
 
 pub use case::{Case, Report};

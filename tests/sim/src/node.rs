@@ -8,6 +8,9 @@ use meetpoint_broker::ConnId;
 use meetpoint_proto::wire::{PortWindow, Refusal};
 use meetpoint_proto::{EffectiveNetwork, Evidence, NatBehavior, NetworkClass, NodeId};
 
+use super::containers::Container;
+use super::reported::Reported;
+
 /// Bytes of one node on the wire of its uplink: sent, and received.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
@@ -61,12 +64,16 @@ pub struct Node {
     /// The results of the node's connect requests.
     pub ended: BTreeMap<u32, Result<NodeId, Refusal>>,
     pub over: Option<Ended>,
+    pub reported: Reported,
     /// Datagrams sent by the main socket, the probe socket, and extra sockets.
     pub sent: [u64; 3],
     /// Bytes on the wire, sent and received.
     pub traffic: Traffic,
     pub(super) site: usize,
     pub(super) ip: IpAddr,
+    pub(super) container: Option<Container>,
+    /// The node's link is down.
+    pub(super) is_unplugged: bool,
     /// The node's address on a second network of its site, if it is on two.
     pub(super) second_ip: Option<IpAddr>,
     /// The node has received its peer's data.
@@ -121,8 +128,10 @@ impl Node {
             || self.paths.values().any(|path| path.pair == pair)
     }
 
+    /// Whether the node's site delivers packets for this address to the node, or to its host.
     pub(super) fn has_ip(&self, ip: IpAddr) -> bool {
-        self.ip == ip || self.second_ip == Some(ip)
+        self.container.as_ref().map_or(self.ip, |container| container.host.ip) == ip
+            || self.second_ip == Some(ip)
     }
 
     /// The source address towards a destination: the one on the destination's network.

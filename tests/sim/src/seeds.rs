@@ -1,7 +1,7 @@
 //! Relays on other machines: linked seeds, and other servers of the service.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use meetpoint_turn::{Config, Input, ListenerId, Output, RelayId, StunServer as S
 
 use super::relays::{relay_config, stream_listeners};
 use super::shells::stun_config;
-use super::transport::{STUN_PORTS, listeners};
+use super::transport::{SERVER, STUN_PORTS, listeners};
 use super::world::{Arrival, World};
 
 /// From a seed to any other relay.
@@ -145,7 +145,10 @@ impl World {
                 state: seed.state?,
             })
         });
-        let seeds = Box::new(Seeds { linked: linked.collect(), own: self.own_ips(), ..Seeds::default() });
+        let lans =
+            self.server_on_lan().map(|_| Ipv4Addr::UNSPECIFIED..=Ipv4Addr::BROADCAST).into_iter().collect();
+        let seeds =
+            Box::new(Seeds { linked: linked.collect(), own: self.own_ips(), lans, ..Seeds::default() });
         let servers = self.seeds.iter().filter(|seed| seed.state.is_none()).map(|seed| Arc::new(seed.site()));
         for input in [
             BrokerInput::Seeds { cluster: self.cluster.name.clone(), seeds },
@@ -157,6 +160,10 @@ impl World {
     }
 
     fn own_ips(&self) -> Vec<IpAddr> {
+        if self.server_on_lan().is_some() {
+            return vec![SERVER[0].into()];
+        }
+
         if self.seeds.is_empty() { Vec::new() } else { self.relay_access().ips }
     }
 

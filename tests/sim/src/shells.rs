@@ -13,7 +13,7 @@ use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, JoinToken, Presenc
 use meetpoint_turn::{Secrets, StunServer as StunMachine};
 
 use super::relays::{relay_config, stream_listeners};
-use super::transport::{SERVER, STUN_PORTS, listeners};
+use super::transport::{LAN_ONE_WAY, SERVER, SERVER_SITE, STUN_PORTS, listeners};
 use super::world::{Arrival, Connection, FIRST_PROBE_PORT, ServerLocation, World};
 
 pub(super) const CERTIFICATE_LIFE_S: u64 = 30 * 86_400;
@@ -109,7 +109,10 @@ impl World {
 
     fn event(&mut self, index: usize, event: &Event) {
         let node = &mut self.nodes[index];
+        node.reported.apply(event);
         match event {
+            // A rejection can reveal the change, but the node's rules about sending stay the same.
+            Event::ClusterChanged { .. } if !node.reported.is_connected => {}
             Event::Classified { class, evidence, relayed, .. } => {
                 node.class = Some((*class, *evidence));
                 node.relayed = *relayed;
@@ -125,6 +128,7 @@ impl World {
             | Event::PeerRenamed(_)
             | Event::PeerRejected { .. }
             | Event::PeerExpired(_)
+            | Event::AccessLapsed(_)
             | Event::Disconnected { .. } => {}
         }
     }
@@ -139,7 +143,7 @@ impl World {
         // SYN, SYN-ACK, and the request behind the ACK.
         let one_way = self.control_one_way(index);
         let source = SocketAddr::new(seen, 33_333);
-        if self.introducers.is_server_dead {
+        if self.introducers.is_server_dead || self.nodes[index].is_unplugged {
             self.conns.insert(conn, Connection { node: index, to_server: self.now, to_node: self.now });
             return self.push(one_way * 2, Arrival::ClosedAtNode { conn });
         }
@@ -202,7 +206,9 @@ impl World {
                     let input = meetpoint_broker::Input::Absent { conn, request, registered: None, refusal };
                     self.broker.handle(self.start + self.now, input);
                 }
-                Out::DialBack { to, nonce, .. } | Out::DialBackBySeed { to, nonce, .. } => {
+                Out::DialBack { to, nonce, .. }
+                | Out::DialBackByServer { to, nonce, .. }
+                | Out::DialBackBySeed { to, nonce, .. } => {
                     let input = meetpoint_turn::Input::DialBack { to, nonce: *nonce.as_bytes() };
                     self.stun.handle(self.start + self.now, input);
                     self.drain_stun();
@@ -301,7 +307,14 @@ impl World {
                         continue;
                     }
                     let from = listeners()[usize::from(listener.0)].addr;
-                    self.cross(self.server_one_way, from, to, payload.to_vec());
+                    let payload = payload.to_vec();
+                    match self.addressed_on_lan {
+                        Some(local) => {
+                            let from = SocketAddr::new(local, from.port());
+                            self.push(LAN_ONE_WAY, Arrival::AtHost { site: SERVER_SITE, from, to, payload });
+                        }
+                        None => self.cross(self.server_one_way, from, to, payload),
+                    }
                 }
                 Out::Probe { from, to, payload } => {
                     // Any port will do that no node has sent to.

@@ -27,7 +27,7 @@ const FIRST_ROUTER: [u8; 4] = [20, 255, 0, 1];
 /// Routers of the internet between two sites, at the least.
 const ROUTERS: usize = 3;
 /// The one-way delay within a site.
-const LAN_ONE_WAY: Duration = Duration::from_micros(200);
+pub(super) const LAN_ONE_WAY: Duration = Duration::from_micros(200);
 
 impl World {
     /// Checks a node's datagram against the rules about sending, and then delivers it.
@@ -58,6 +58,13 @@ impl World {
         *count += 1;
         node.traffic.note_udp(0, &payload);
         let (site, from) = (node.site, SocketAddr::new(node.source_ip(to.ip()), port));
+        if node.is_unplugged {
+            return;
+        }
+        let Some((from, ttl)) = self.leave_container(index, from, to, ttl) else { return };
+        if self.send_to_server_on_lan(site, from, to, &payload) {
+            return;
+        }
         if self.nodes.iter().any(|other| other.site == site && other.has_ip(to.ip())) {
             // Which of a site's two networks is quicker is random for each datagram.
             let delay = LAN_ONE_WAY + self.conditions.jitter.min(LAN_JITTER) * (self.rng.below(5) as u32);
@@ -100,14 +107,16 @@ impl World {
     /// Answers a node's traceroute: each router responds from its address on the near side.
     pub(super) fn trace_route(&mut self, index: usize, number: u32, to: SocketAddr) {
         let primary = SocketAddr::new(IpAddr::V4(SERVER[0]), STUN_PORTS[0]);
-        if to != primary || self.nodes[index].effective != Some(EffectiveNetwork::Public) {
+        let nearby = SocketAddr::new(self.control_ip(index), STUN_PORTS[0]);
+        if (to != primary && to != nearby) || self.nodes[index].effective != Some(EffectiveNetwork::Public) {
             self.violations.push(format!("node {index} asked for the way to {to} without cause"));
         }
         let IpAddr::V4(ip) = self.nodes[index].ip else { return };
         let [a, b, c, _] = ip.octets();
         let site = self.nodes[index].site;
         let carriers = (1..self.sites[site].middleboxes.len()).map(|at| [100, 64, site as u8, at as u8]);
-        let near = std::iter::once([a, b, c, 1]).chain(carriers);
+        let beyond_host = self.nodes[index].container.as_ref().map(|_| [10, 0, site as u8, 1]);
+        let near = std::iter::once([a, b, c, 1]).chain(beyond_host).chain(carriers);
         let hops = near.chain([FIRST_ROUTER]).map(|ip| Some(IpAddr::from(ip))).collect();
         self.push(self.sites[site].one_way * 2, Arrival::RouteTold { node: index, number, hops });
     }
@@ -116,7 +125,11 @@ impl World {
     fn watch(&mut self, index: usize, socket: Socket, to: SocketAddr) {
         let primaries =
             [IpAddr::V4(SERVER[0]), IpAddr::V6(SERVER_V6)].map(|ip| SocketAddr::new(ip, STUN_PORTS[0]));
-        let is_server = to.ip() == SERVER_V6 || SERVER.iter().any(|ip| to.ip() == IpAddr::V4(*ip));
+        let is_server = match self.server_on_lan() {
+            // The other ports of both addresses belong to nodes.
+            Some(lan_ip) => [lan_ip, SERVER[0].into()].contains(&to.ip()) && STUN_PORTS.contains(&to.port()),
+            None => to.ip() == SERVER_V6 || SERVER.iter().any(|ip| to.ip() == IpAddr::V4(*ip)),
+        };
         // The address by which the node has joined is its last resort for STUN.
         let nearby = SocketAddr::new(self.control_ip(index), STUN_PORTS[0]);
         let is_own = self.external(self.nodes[index].site) == Some(to.ip());
@@ -125,7 +138,9 @@ impl World {
             ServerLocation::Inside(_) => true,
             ServerLocation::Internet => false,
             // The rule holds once the node is told of a private network, and before it is told anything.
-            ServerLocation::Both(_) => node.effective != Some(EffectiveNetwork::Public),
+            ServerLocation::Both(_) | ServerLocation::BehindNat(_) => {
+                node.effective != Some(EffectiveNetwork::Public)
+            }
         };
         let is_seed = self.seed_at(to).is_some() && to.port() == STUN_PORTS[0];
         let is_fine = match socket {
@@ -137,7 +152,8 @@ impl World {
             }
             Socket::Probe => (is_server || is_own) && node.probe.is_some() && !is_inside,
             Socket::Stream(_) | Socket::Carrier(_) | Socket::DataChannel(_) => !is_inside,
-            Socket::Main if is_relayed(to) => node.may_send.contains(&to) && !is_inside,
+            Socket::Main if is_server && self.server_on_lan().is_some() => !is_inside,
+            Socket::Main if is_relayed(to) && is_server => node.may_send.contains(&to) && !is_inside,
             Socket::Main if to == nearby || to == (SERVER[0], STUN_PORTS[1]).into() || is_seed => !is_inside,
             Socket::Main if is_server => primaries.contains(&to) && !is_inside,
             Socket::Extra(number) if is_server || !node.extras.contains_key(&number) => false,
@@ -164,7 +180,8 @@ impl World {
             let arrival = Arrival::AtServer { listener: listener as u8, from, payload };
             return self.push(delay + self.server_one_way, arrival);
         }
-        if is_relayed(to) {
+        let is_shared = self.server_on_lan().is_some() && to.ip() == SERVER[0];
+        if is_relayed(to) && !is_shared {
             return self.push(delay + self.server_one_way, Arrival::AtRelay { from, to, payload });
         }
         let IpAddr::V4(ip) = to.ip() else {
@@ -173,7 +190,7 @@ impl World {
             let delay = delay + self.sites[site].one_way;
             return self.push(delay, Arrival::AtHost { site, from, to, payload });
         };
-        let site = usize::from(ip.octets()[2]).wrapping_sub(10);
+        let site = if is_shared { SERVER_SITE } else { usize::from(ip.octets()[2]).wrapping_sub(10) };
         if let Some(one_way) =
             self.sites.get(site).filter(|site| site.passes(&payload)).map(|site| site.one_way)
         {
@@ -189,10 +206,12 @@ impl World {
     pub(super) fn control_one_way(&self, node: usize) -> Duration {
         match self.server_location {
             ServerLocation::Inside(_) => LAN_ONE_WAY,
-            ServerLocation::Both(_) if self.nodes[node].site == SERVER_SITE => LAN_ONE_WAY,
-            ServerLocation::Internet | ServerLocation::Both(_) => {
-                self.sites[self.nodes[node].site].one_way + self.server_one_way
+            ServerLocation::Both(_) | ServerLocation::BehindNat(_)
+                if self.nodes[node].site == SERVER_SITE =>
+            {
+                LAN_ONE_WAY
             }
+            _ => self.sites[self.nodes[node].site].one_way + self.server_one_way,
         }
     }
 
@@ -206,21 +225,22 @@ impl World {
         match self.server_location {
             ServerLocation::Inside(ip) => ip,
             ServerLocation::Both(_) if node.ip.is_loopback() => node.ip,
-            ServerLocation::Both(ip) if node.site == SERVER_SITE => ip,
-            ServerLocation::Internet | ServerLocation::Both(_) => IpAddr::V4(SERVER[0]),
+            ServerLocation::Both(ip) | ServerLocation::BehindNat(ip) if node.site == SERVER_SITE => ip,
+            _ => IpAddr::V4(SERVER[0]),
         }
     }
 
     /// The source address of a node's control connection, as the server sees it.
     pub(super) fn control_source(&self, node: usize) -> IpAddr {
+        let site_ip = self.site_ip(node, self.control_ip(node));
         let node = &self.nodes[node];
         let is_beside = match self.server_location {
             ServerLocation::Inside(_) => true,
-            ServerLocation::Both(_) => node.site == SERVER_SITE,
+            ServerLocation::Both(_) | ServerLocation::BehindNat(_) => node.site == SERVER_SITE,
             ServerLocation::Internet => false,
         };
         let external = self.sites[node.site].middleboxes.last().and_then(Middlebox::public);
-        external.filter(|_| !is_beside).unwrap_or(node.ip)
+        external.filter(|_| !is_beside).unwrap_or(site_ip)
     }
 }
 

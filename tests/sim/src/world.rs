@@ -15,14 +15,16 @@ use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, NetworkType, 
 use meetpoint_turn::credentials::MAX_SECRETS;
 use meetpoint_turn::{Secret, Secrets, StunServer as StunMachine};
 
+use super::containers::{Container, ContainerHost};
 use super::detours::Routes;
 use super::introducers::{Introducers, PeerEvent};
 use super::middlebox::{Middlebox, MiddleboxKind};
 pub use super::node::{Node, Traffic};
 use super::relays::Relaying;
+use super::reported::Reported;
 use super::seeds::Seed;
 use super::shells::{CERTIFICATE_LIFE_S, MAX_TOKENS, cluster, join_token, stun_machine};
-use super::transport::{SERVER, SERVER_ONE_WAY};
+use super::transport::{SERVER, SERVER_ONE_WAY, SERVER_SITE};
 use meetpoint_test_support::rng::SeededRng;
 
 pub(super) const CONTROL_PORT: u16 = 8080;
@@ -42,6 +44,9 @@ pub enum ServerLocation {
     Inside(IpAddr),
     /// On both, and on its own machine's loopback; see [`World::set_cluster`].
     Both(IpAddr),
+    /// On this address of site 0, whose NAT has the server's public address and forwards its ports.
+    /// This is an office, or the Docker bridge of the server's own machine.
+    BehindNat(IpAddr),
 }
 
 /// The settings that differ between nodes.
@@ -51,6 +56,8 @@ pub struct Claims {
     pub declared: Option<NetworkType>,
     /// The address that the node's user configured.
     pub node_addr: Option<SocketAddr>,
+    /// The machine whose container the node runs in.
+    pub container: Option<ContainerHost>,
 }
 
 /// The network conditions: latency, jitter and loss.
@@ -72,6 +79,7 @@ pub(super) enum Arrival {
     AtMiddlebox { site: usize, from: SocketAddr, to: SocketAddr, payload: Vec<u8> },
     AtHost { site: usize, from: SocketAddr, to: SocketAddr, payload: Vec<u8> },
     AtServer { listener: u8, from: SocketAddr, payload: Vec<u8> },
+    AtServerFromLan { listener: u8, from: SocketAddr, local: IpAddr, payload: Vec<u8> },
     AtSeed { seed: usize, listener: u8, from: SocketAddr, port: u16, payload: Vec<u8> },
     ControlAccepted { conn: ConnId, source: SocketAddr },
     ControlOpened { node: usize, conn: ConnId },
@@ -160,6 +168,10 @@ pub struct World {
     /// If set, every arriving datagram is captured here.
     pub tap: Option<Vec<Tapped>>,
     pub(super) routes: Routes,
+    /// The server's firewall drops STUN requests.
+    pub is_stun_blocked: bool,
+    /// While the server handles a request from its own site, the address that it was sent to.
+    pub(super) addressed_on_lan: Option<IpAddr>,
 }
 
 fn secret(number: u32) -> Secret {
@@ -218,6 +230,8 @@ impl World {
             introducers: Introducers::default(),
             tap: None,
             routes: Routes::default(),
+            is_stun_blocked: false,
+            addressed_on_lan: None,
         };
         let unix_ms = START_UNIX_S * 1000;
         let at = world.start;
@@ -250,7 +264,7 @@ impl World {
         self.cluster = ClusterConfig { kind, effective, admit_relayed, ..self.cluster.clone() };
         let input = meetpoint_broker::Input::Cluster(self.cluster.clone());
         self.broker.handle(self.start + self.now, input);
-        self.drain_broker();
+        self.tell_seeds();
     }
 
     /// The cluster's effective network.
@@ -375,12 +389,13 @@ impl World {
     pub fn add_site_behind(&mut self, kinds: &[MiddleboxKind]) -> usize {
         let site = self.sites.len();
         let next_port = 1024 + self.rng.below(60_000) as u16;
+        let is_shared = site == SERVER_SITE && self.server_on_lan().is_some();
+        let public = if is_shared { SERVER[0].into() } else { IpAddr::from([20, 0, 10 + site as u8, 1]) };
         let middlebox = |(at, kind): (usize, &MiddleboxKind)| {
             // Between a home and its carrier addresses are the carrier's own (RFC 6598).
             let carriers = IpAddr::from([100, 64, site as u8, 2 + at as u8]);
             let is_last = at + 1 == kinds.len();
-            let public = if is_last { IpAddr::from([20, 0, 10 + site as u8, 1]) } else { carriers };
-            Middlebox::new(*kind, public, next_port)
+            Middlebox::new(*kind, if is_last { public } else { carriers }, next_port)
         };
         let middleboxes = kinds.iter().enumerate().map(middlebox).collect();
         self.sites.push(Site {
@@ -425,9 +440,12 @@ impl World {
             version: "sim".to_owned(),
             backoff: BackoffConfig::default(),
         };
-        let agent = Agent::new(config, self.rng.seed());
-        // On one machine two sockets have two ports.
-        let main_port = MAIN_PORT + if ip.is_loopback() { node as u16 } else { 0 };
+        // On one machine two sockets have two ports. Behind the server's NAT, ports must not clash
+        // either, just as random ones rarely do.
+        let has_own_port = ip.is_loopback() || self.server_on_lan().is_some();
+        let main_port = MAIN_PORT + if has_own_port { node as u16 } else { 0 };
+        let fixed_port = claims.container.is_some_and(|host| host.is_published).then_some(main_port);
+        let agent = Agent::new(config, self.rng.seed()).with_fixed_port(fixed_port);
         self.nodes.push(Node {
             agent,
             id,
@@ -442,10 +460,13 @@ impl World {
             channels: BTreeMap::new(),
             ended: BTreeMap::new(),
             over: None,
+            reported: Reported::default(),
             sent: [0; 3],
             traffic: Traffic::default(),
             site,
             ip,
+            container: claims.container.map(Container::new),
+            is_unplugged: false,
             second_ip: None,
             has_data: false,
             main_port,
@@ -544,6 +565,14 @@ impl World {
         if let Some(conn) = self.nodes[node].conn {
             self.push(Duration::ZERO, Arrival::ClosedAtServer { conn });
             self.push(Duration::ZERO, Arrival::ClosedAtNode { conn });
+        }
+    }
+
+    /// Takes a node's link down or brings it back.
+    pub fn unplug(&mut self, node: usize, is_unplugged: bool) {
+        self.nodes[node].is_unplugged = is_unplugged;
+        if is_unplugged {
+            self.cut_control(node);
         }
     }
 

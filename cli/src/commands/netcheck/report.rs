@@ -126,8 +126,7 @@ impl Findings {
             Some(StunOutcome::Proven | StunOutcome::Unsolicited) => Some(NetworkClass::PublicReachable),
             Some(StunOutcome::Answered | StunOutcome::Untested) | None => None,
         };
-        let party =
-            |class, behavior| Party { name: "", present: true, class, behavior, polls: false, page: false };
+        let party = |class, behavior| Party { present: true, class, behavior, ..Party::default() };
         let own = party(class, self.known());
         let how = |(mapping, filtering)| {
             let mut behavior = NatBehavior::default();

@@ -16,7 +16,7 @@ use meetpoint_proto::{ClusterName, NodeId};
 
 use crate::Broker;
 use crate::api::{ConnId, Departure};
-use crate::state::{AbsentNode, GRACE, Presence, Timer};
+use crate::state::{AbsentNode, Denial, GRACE, Presence, Timer};
 
 /// The grace period at a leaderless server: the life of a certificate.
 const LEADERLESS_GRACE: Duration = Duration::from_secs(24 * 60 * 60);
@@ -107,6 +107,7 @@ impl Broker {
             is_overdue: false,
             is_ephemeral: presence.identity.is_ephemeral(),
             has_exited,
+            denial: Denial::Lapsed,
         };
         self.remember(now, name, node, absent);
     }
@@ -148,7 +149,7 @@ impl Broker {
         if absent.is_ephemeral && absent.is_overdue && (absent.has_exited || watchers.is_empty()) {
             access.take_absent(oldest);
             for watcher in watchers {
-                self.deny(now, watcher, oldest);
+                self.deny(now, watcher, oldest, Denial::Lapsed);
             }
         }
     }
@@ -173,9 +174,9 @@ impl Broker {
     }
 
     /// Withdraws all permits for an absent node, until it joins again.
-    pub(crate) fn deny_absent(&mut self, now: Instant, name: &ClusterName, node: NodeId) {
+    pub(crate) fn deny_absent(&mut self, now: Instant, name: &ClusterName, node: NodeId, denial: Denial) {
         if self.clusters.get(name).is_some_and(|cluster| !cluster.members.contains_key(&node)) {
-            self.remember(now, name, node, AbsentNode::default());
+            self.remember(now, name, node, AbsentNode { denial, ..AbsentNode::default() });
             self.end_grace(now, name, node);
         }
     }

@@ -20,9 +20,16 @@ const MAX_BACKLOG_BYTES: usize = 8 << 20;
 const BACKLOG_BYTES_PER_PEER: usize = 1 << 10;
 
 impl Broker {
-    pub(crate) fn send_permit(&mut self, now: Instant, conn: ConnId, peer: NodeId, permit: Permit) {
+    pub(crate) fn send_permit(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        peer: NodeId,
+        permit: Permit,
+        lapsed: bool,
+    ) {
         if let Some(presence) = self.presence_mut(conn).filter(|presence| presence.supports(TAKES_PERMITS)) {
-            let frame = encode(&ServerMessage::Permit { peer, permit: Box::new(permit) });
+            let frame = encode(&ServerMessage::Permit { peer, permit: Box::new(permit), lapsed });
             presence.backlog.get_or_insert_default().set_permit(peer, frame.into());
             self.flush(now, conn);
         }

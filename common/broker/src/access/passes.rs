@@ -7,6 +7,7 @@ use meetpoint_proto::wire::{Pass, Refusal, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, NodeId};
 
 use crate::api::{ConnId, Output};
+use crate::state::Denial;
 use crate::{Broker, millis};
 
 /// The retry delay for a pass that comes while the registry checks another.
@@ -81,7 +82,7 @@ impl Broker {
         // A peer that this broker has never seen may be the owner's.
         let unknown = access.watches.iter().filter(|(peer, _)| self.authorization(cluster, peer).is_none());
         for (peer, conn) in unknown.copied().collect::<Vec<_>>() {
-            self.deny(now, conn, peer);
+            self.deny(now, conn, peer, Denial::Revoked);
         }
         for node in nodes {
             self.expel(now, name, node, Code::LockedOut);
@@ -96,9 +97,11 @@ impl Broker {
         if let Some(presence) = present.or_else(|| cluster.access.absent.get(&node)?.presence) {
             self.outputs.push_back(Output::EndAllocations { cluster: name.clone(), presence });
         }
+
+        let denial = if code == Code::PassExpired { Denial::Lapsed } else { Denial::Revoked };
         if let Some(conn) = conn {
             for peer in self.watched_by(conn) {
-                self.deny(now, conn, peer);
+                self.deny(now, conn, peer, denial);
             }
             if code == Code::PassExpired {
                 self.close(now, conn, Refusal::new(code));
@@ -107,6 +110,6 @@ impl Broker {
             }
         }
         self.drop_announcement(now, name, &node, false);
-        self.deny_absent(now, name, node);
+        self.deny_absent(now, name, node, denial);
     }
 }

@@ -15,7 +15,7 @@ use meetpoint_proto::{ClusterName, Code, NodeId, TicketId};
 
 use crate::Broker;
 use crate::api::{ConnId, Limit, Output};
-use crate::state::{Cluster, Presence, Timer, Watch};
+use crate::state::{Cluster, Denial, Presence, Timer, Watch};
 
 /// The most peers that one member watches, including those that left during the last minute.
 const MAX_WATCHED: usize = 65_536;
@@ -45,6 +45,15 @@ impl Cluster {
     /// False if the member would get a permit that could not be withdrawn.
     pub(crate) fn has_watch_for(&self, own: &Presence, peer: &Presence) -> bool {
         self.can_watch(own, &peer.node, MAX_WATCHES) || !self.access.needs_permit(&peer.access.authorization)
+    }
+
+    /// Returns why the permits for `peer` deny everything.
+    fn cause_of_denial(&self, peer: &NodeId) -> Denial {
+        match self.access.absent.get(peer) {
+            Some(absent) if absent.is_overdue => absent.denial,
+            None if !self.members.contains_key(peer) => Denial::Lapsed,
+            _ => Denial::Revoked,
+        }
     }
 
     fn can_watch(&self, own: &Presence, peer: &NodeId, limit: usize) -> bool {
@@ -98,7 +107,7 @@ impl Broker {
                 self.review_permit(now, conn, peer, false);
             } else {
                 self.report_limit(conn, Limit::Permits);
-                self.deny(now, conn, peer);
+                self.deny(now, conn, peer, Denial::Revoked);
             }
         }
     }
@@ -173,13 +182,13 @@ impl Broker {
                 let timer = Timer::Recovery(presence.cluster.clone());
                 self.timers.set(timer, until);
             }
-            Some(permit) if permit.is_denial() => self.deny(now, conn, peer),
+            Some(permit) if permit.is_denial() => self.deny(now, conn, peer, cluster.cause_of_denial(&peer)),
             Some(permit) => {
                 let sent = hash(&permit);
                 let watch =
                     self.presence_mut(conn).and_then(|presence| presence.access.watched.get_mut(&peer));
                 if watch.is_some_and(|watch| watch.sent.replace(sent) != Some(sent)) {
-                    self.send_permit(now, conn, peer, permit);
+                    self.send_permit(now, conn, peer, permit, false);
                 }
             }
         }
@@ -208,8 +217,8 @@ impl Broker {
     }
 
     /// Withdraws a member's permit for a peer.
-    pub(crate) fn deny(&mut self, now: Instant, conn: ConnId, peer: NodeId) {
-        self.send_permit(now, conn, peer, Permit::default());
+    pub(crate) fn deny(&mut self, now: Instant, conn: ConnId, peer: NodeId, denial: Denial) {
+        self.send_permit(now, conn, peer, Permit::default(), denial == Denial::Lapsed);
         if self.unwatch(conn, peer).is_some_and(|watch| watch.sent.is_some()) {
             self.unpair(conn, peer);
         }

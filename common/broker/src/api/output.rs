@@ -136,6 +136,15 @@ pub enum Output {
         /// The nonce to send.
         nonce: DialBackNonce,
     },
+    /// Have one of the replicated servers send a dial-back.
+    DialBackByServer {
+        /// The server's number, or `None` for this server.
+        server: Option<u64>,
+        /// An observed or mapped address of a node.
+        to: SocketAddr,
+        /// The nonce to send.
+        nonce: DialBackNonce,
+    },
     /// Have a linked seed send a dial-back.
     DialBackBySeed {
         /// The cluster.

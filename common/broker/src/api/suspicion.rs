@@ -1,5 +1,6 @@
 //! Suspected problems in the network of a server or seed.
 
+use std::fmt;
 use std::net::IpAddr;
 
 use meetpoint_proto::{ClusterName, SeedName};
@@ -20,6 +21,16 @@ pub enum StunHost {
     Server(Option<IpAddr>),
     /// A linked seed of a cluster.
     Seed(ClusterName, SeedName),
+}
+
+impl fmt::Display for StunHost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Server(None) => f.write_str("the server"),
+            Self::Server(Some(ip)) => write!(f, "the server at {ip}"),
+            Self::Seed(cluster, seed) => write!(f, "seed {seed} of cluster {cluster}"),
+        }
+    }
 }
 
 /// A problem with a node's STUN requests that either end could have caused.

@@ -122,6 +122,8 @@ pub struct PresenceView {
     pub observed: Vec<SocketAddr>,
     /// The node claims a public IPv6 address.
     pub has_ipv6: bool,
+    /// Whether the node has reported no address of its own, because it uses only the relay.
+    pub is_relay_only: bool,
     /// The behavior of the node's NAT, as it reports it.
     pub behavior: Option<NatBehavior>,
     /// The smoothed round trip of the control channel.

@@ -48,7 +48,7 @@
 //!
 //! A proof only applies to the address that was tested. It is lost if that address changes, or if a
 //! retest does not succeed. A node that declares itself PUBLIC starts as `PublicReachable` and
-//! stays `Inactive`.
+//! stays `Inactive`. In any state, a member is `Unreachable` while it reports that it has lost UDP.
 //!
 //! # Probation
 //!
@@ -58,22 +58,20 @@
 //! discovery, or if it must prove that it is reachable. A member that fails discovery while it is
 //! not on probation, and need not prove its reachability, is rejected immediately.
 
-use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::rules::{self, Admission, Discovery, Found, StunOutcome};
 use meetpoint_proto::wire::{Refusal, ServerMessage};
-use meetpoint_proto::{Code, Evidence, NetworkClass, Reachability, TicketId};
+use meetpoint_proto::{Code, EffectiveNetwork, Evidence, NetworkClass, Reachability, TicketId};
 
-use super::witnesses::Delivery;
 use crate::Broker;
 use crate::admission::rules::AdmissionResult;
 use crate::api::{ConnId, Event, Output};
-use crate::state::{Classification, DialBack, ProbationStart, Stage, TestResult, Timer};
+use crate::state::{Classification, Occasion, ProbationStart, Stage, TestResult, Timer};
 
-/// The round-trip time that is assumed until it has been measured. It is that of a slow path.
-const UNKNOWN_RTT: Duration = Duration::from_millis(400);
+/// The row that events report for a member that has lost UDP.
+const UDP_LOST_ROW: &str = "stun/lost";
 
 /// An input of the state machine.
 #[derive(Debug, Clone, Copy)]
@@ -101,6 +99,10 @@ pub(crate) enum Trigger {
     ReachedByPeer(TicketId),
     /// A peer has failed to reach the member, although it counts as reachable.
     NotReachedByPeer,
+    /// The member has reported that STUN responses have stopped or resumed.
+    UdpChanged,
+    /// The member's firewall may have been opened or closed since its last test.
+    RoutineTest,
     /// An observation or a dial-back is overdue, or the next dial-back may be sent.
     DiscoveryTimeout,
     /// The probation period has ended.
@@ -139,7 +141,7 @@ impl Broker {
             }
             Trigger::WokeUp => self.reevaluate(now, conn, ProbationStart::FirstFailure),
             Trigger::DialBackArrived(nonce) => self.pass_test(now, conn, nonce),
-            Trigger::DialBackInconclusive(nonce) => state.mark_inconclusive(nonce),
+            Trigger::DialBackInconclusive(nonce) => state.note_inconclusive_arrival(nonce),
             Trigger::WitnessAvailable => {
                 if !presence.addresses.has_proof() {
                     presence.addresses.reset_tests();
@@ -160,6 +162,13 @@ impl Broker {
                     self.advance(now, conn);
                 }
             }
+            Trigger::UdpChanged if state.found().is_none() || state.is_on_probation() => {}
+            Trigger::UdpChanged => match state.stage() {
+                Stage::Inactive => self.reevaluate(now, conn, ProbationStart::FirstFailure),
+                Stage::AwaitingAddress(_) => {}
+                Stage::Observed(_) | Stage::Testing(..) => self.conclude(now, conn),
+            },
+            Trigger::RoutineTest => self.begin_routine_test(now, conn),
             Trigger::DiscoveryTimeout => self.discovery_timeout(now, conn),
             Trigger::ProbationTimeout => self.probation_timeout(now, conn),
         }
@@ -237,7 +246,7 @@ impl Broker {
     }
 
     /// Downgrades a member that has lost its proof, and then starts or schedules its next test.
-    fn advance(&mut self, now: Instant, conn: ConnId) {
+    pub(super) fn advance(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
         if presence.liveness.is_dormant() {
             return;
@@ -248,7 +257,7 @@ impl Broker {
 
         let Some(presence) = self.presence(conn) else { return };
         if let Some(untested) = presence.addresses.first_with(TestResult::Untested) {
-            return self.begin_test(now, conn, untested);
+            return self.begin_test(now, conn, untested, Occasion::Change);
         }
 
         if !presence.classification.is_testing()
@@ -256,58 +265,11 @@ impl Broker {
             && let Some(retest_at) = presence.classification.retest_at()
         {
             if retest_at <= now {
-                self.begin_test(now, conn, proven);
+                self.begin_test(now, conn, proven, Occasion::Change);
             } else {
                 self.timers.set(Timer::Discovery(conn), Some(retest_at));
             }
         }
-    }
-
-    /// Moves from `Observed` to `Testing` by sending a dial-back, unless the last was too recent.
-    fn begin_test(&mut self, now: Instant, conn: ConnId, to: SocketAddr) {
-        let nonce = DialBackNonce::from_bytes(self.random());
-        let dial_back = DialBack { nonce, to, is_conclusive: true };
-        let interval = self.limits.dial_back_interval;
-
-        let Some(presence) = self.presence_mut(conn) else { return };
-        if !matches!(presence.classification.stage(), Stage::Observed(_)) {
-            return;
-        }
-
-        let is_port_mapped = presence.addresses.mapped().any(|addr| addr == to);
-        if let Err(earliest) = presence.classification.begin_test(now, dial_back, interval, is_port_mapped) {
-            return self.timers.set(Timer::Discovery(conn), Some(earliest));
-        }
-
-        // The dial-back has to reach the node, and the node's confirmation has to reach the server.
-        let round_trips = presence.liveness.rtt().unwrap_or(UNKNOWN_RTT) * 2;
-        let deadline = now + self.limits.dial_back_timeout + round_trips;
-
-        let delivery = self.send_dial_back(conn, dial_back);
-        if delivery != Delivery::Conclusive {
-            self.classify(now, conn, Trigger::DialBackInconclusive(nonce));
-        }
-        if delivery == Delivery::NoSender {
-            self.discovery_timeout(now, conn);
-        } else {
-            self.timers.set(Timer::Discovery(conn), Some(deadline));
-        }
-    }
-
-    /// Moves from `Testing` to `Observed` after the dial-back has arrived. This upgrades the member
-    /// if it still has the tested address.
-    fn pass_test(&mut self, now: Instant, conn: ConnId, nonce: DialBackNonce) {
-        let retest_at = now + self.limits.proof_review;
-        let Some(presence) = self.presence_mut(conn) else { return };
-        let Some(dial_back) = presence.classification.end_test(nonce) else { return };
-
-        let is_first_proof = presence.addresses.is_unproven(dial_back.to);
-        presence.classification.schedule_retest(is_first_proof.then_some(retest_at));
-        presence.addresses.record_test(dial_back.to, TestResult::Passed);
-        self.timers.set(Timer::Discovery(conn), None);
-
-        self.conclude(now, conn);
-        self.advance(now, conn);
     }
 
     fn discovery_timeout(&mut self, now: Instant, conn: ConnId) {
@@ -317,15 +279,7 @@ impl Broker {
         match presence.classification.stage() {
             Stage::AwaitingAddress(_) => self.conclude(now, conn),
             Stage::Inactive | Stage::Observed(_) => self.advance(now, conn),
-            Stage::Testing(_, dial_back) => {
-                let DialBack { nonce, to, is_conclusive } = **dial_back;
-                let result = if is_conclusive { TestResult::Failed } else { TestResult::Inconclusive };
-                presence.classification.end_test(nonce);
-                presence.addresses.record_test(to, result);
-
-                self.conclude(now, conn);
-                self.advance(now, conn);
-            }
+            Stage::Testing(..) => self.fail_test(now, conn),
         }
     }
 
@@ -345,7 +299,7 @@ impl Broker {
 
     /// Assigns the class that follows from the current evidence, which may be an upgrade or a
     /// downgrade.
-    fn conclude(&mut self, now: Instant, conn: ConnId) {
+    pub(super) fn conclude(&mut self, now: Instant, conn: ConnId) {
         let Some(discovery) = self.classification(conn).and_then(Classification::discovery) else { return };
 
         match self.evaluate_discovery(conn, discovery) {
@@ -357,6 +311,7 @@ impl Broker {
         }
 
         self.review_witness(now, conn);
+        self.plan_routine_test(now, conn);
     }
 
     /// Evaluates the discovery table. Returns the name of the matching row and its result.
@@ -393,7 +348,7 @@ impl Broker {
             self.begin_probation(now, conn, ProbationStart::FirstFailure);
         }
         if self.classification(conn).is_some_and(|state| !state.is_on_probation()) {
-            return self.refuse(now, conn, Refusal::new(code));
+            return self.refuse(now, conn, self.discovery_error(conn, code));
         }
         self.report_failure(conn, code, row);
 
@@ -417,22 +372,37 @@ impl Broker {
 
     /// Sets a member's class and sends it to the member. Its peers are notified if it has changed.
     fn assign_class(&mut self, conn: ConnId, found: Found, row: &'static str) {
+        let (found, row) = self.class_without_udp(conn).map_or((found, row), |found| (found, UDP_LOST_ROW));
         let Some(presence) = self.presence_mut(conn) else { return };
         let Found { class, evidence, relayed } = found;
 
         let reachability = Reachability::of(class, relayed, presence.addresses.observed());
         let previous = presence.classification.assign(found, reachability);
-        let observed = presence.addresses.observed().next();
+        let observed = presence.addresses.observed().next().filter(|_| class != NetworkClass::Unreachable);
+        let probation = presence.classification.is_on_probation();
         let cluster = presence.cluster.clone();
         let event =
             Event::Classified { cluster, node: presence.node, class, evidence, observed, relayed, row };
 
         self.class_counts.replace(previous, Some(found));
-        self.send(conn, ServerMessage::Classified { class, evidence, observed, relayed });
+        self.send(conn, ServerMessage::Classified { class, evidence, observed, relayed, probation });
         self.outputs.push_back(Output::Event(event));
         if previous != Some(found) {
             self.announce(conn);
         }
+    }
+
+    /// Returns the class of a member that has lost UDP since it was observed.
+    ///
+    /// The member has passed its check, so it stays in the cluster. It also keeps its addresses,
+    /// because UDP may only be blocked at the server.
+    fn class_without_udp(&self, conn: ConnId) -> Option<Found> {
+        let (presence, cluster) = self.with_cluster(conn)?;
+        let is_lost = cluster.config.effective == EffectiveNetwork::Public
+            && presence.addresses.is_observed()
+            && presence.addresses.is_udp_blocked();
+
+        is_lost.then(|| Found::without_udp(self.relays(conn).any(|relay| !relay.ips.is_empty())))
     }
 
     /// Resends a member's class if its reachability has changed. Does nothing during a test, since
@@ -489,17 +459,17 @@ impl Broker {
                 self.end_probation(conn);
                 self.assign_class(conn, found, row);
             }
-            (_, Err(code)) => {
-                let mut refusal = Refusal::new(code);
-                if let Some(addr) =
-                    self.presence(conn).and_then(|presence| presence.addresses.observed().next())
-                {
-                    refusal = refusal.detail(format!(
-                        "test packets sent to {addr} did not arrive; if it is open, use --node-network-type PUBLIC"
-                    ));
-                }
-                self.refuse(now, conn, refusal);
-            }
+            (_, Err(code)) => self.refuse(now, conn, self.discovery_error(conn, code)),
+        }
+    }
+
+    /// Returns the error for a member that has failed discovery.
+    fn discovery_error(&self, conn: ConnId, code: Code) -> Refusal {
+        match self.presence(conn).and_then(|presence| presence.addresses.observed().next()) {
+            Some(addr) => Refusal::new(code).detail(format!(
+                "test packets sent to {addr} did not arrive; if it is open, use --node-network-type PUBLIC"
+            )),
+            None => self.no_response_error(conn),
         }
     }
 

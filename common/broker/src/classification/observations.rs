@@ -90,6 +90,23 @@ impl Broker {
         self.retry_waiting_for(now, conn);
     }
 
+    /// Handles a member's report that a NAT on the server's private network translates its address.
+    ///
+    /// Without this report, the server cannot tell such a NAT from a proxy in front of itself.
+    pub(crate) fn handle_local_nat(&mut self, now: Instant, conn: ConnId) {
+        let presence = self.presence_mut(conn).filter(|presence| presence.identity.has_private_source());
+        let Some(presence) = presence else { return };
+        presence.addresses.note_local_nat();
+
+        // The member's first STUN request may have overtaken this report.
+        let id = presence.id;
+        let private =
+            presence.addresses.observed().find(|addr| addr.is_ipv4() && !addr::is_public(addr.ip()));
+        if let Some(source) = private {
+            self.handle_observation(now, id, source);
+        }
+    }
+
     /// Handles a Binding request that a linked seed has authenticated.
     ///
     /// A seed is only trusted to report public addresses, and only for members of its own cluster.
@@ -122,11 +139,10 @@ impl Broker {
         let public = seeds.own.iter().find(|ip| ip.is_ipv4())?;
 
         let is_in_lan = seeds.lans.iter().any(|lan| lan.contains(&private));
-        if !is_in_lan || !self.presence(conn)?.is_in_subnet(source.ip()) {
-            return None;
-        }
+        let presence = self.presence(conn)?;
+        let is_own = presence.is_neighbor() || presence.is_in_subnet(source.ip());
 
-        Some(SocketAddr::new(*public, source.port()))
+        (is_in_lan && is_own).then(|| SocketAddr::new(*public, source.port()))
     }
 
     /// Records `source` as a member's observed address, and returns whether that is a change. Does

@@ -11,8 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::wire::{StunServer, TAKES_ONE_ADDRESS, relay_key};
-use meetpoint_proto::{ClusterName, Code, EffectiveNetwork, Mapping, NatBehavior, NodeId, SeedName, addr};
+use meetpoint_proto::wire::{Refusal, StunServer, TAKES_ONE_ADDRESS, relay_key};
+use meetpoint_proto::{
+    ClusterName, ClusterNetwork, Code, EffectiveNetwork, Mapping, NatBehavior, NodeId, SeedName, addr,
+};
 
 use crate::Broker;
 use crate::api::{ConnId, StunHost, Suspicion, Symptom};
@@ -62,6 +64,36 @@ impl Broker {
         let mut tally = Tally::default();
         tally.add(&member);
         tally.affected.contains_key(suspicion)
+    }
+
+    /// Names the STUN ports that do not respond to an online node, if there are any. Either end can
+    /// be the cause.
+    #[must_use]
+    pub fn silent_ports(&self, cluster: &ClusterName, node: &NodeId) -> Option<String> {
+        let member = self.stun_client(*self.clusters.get(cluster)?.members.get(node)?)?;
+        let mut tally = Tally::default();
+        tally.add(&member);
+
+        name_ports(tally.affected.keys())
+    }
+
+    /// Returns the error for a member whose STUN requests have not arrived.
+    pub(crate) fn no_response_error(&self, conn: ConnId) -> Refusal {
+        let refusal = Refusal::new(Code::Unreachable);
+        let member = self.stun_client(conn).filter(|member| member.rewrite().is_none());
+        let Some(ports) = member.and_then(|member| name_ports(&member.primary_ports())) else {
+            return refusal;
+        };
+
+        let hint = format!(
+            "the node received no STUN response from {ports}; allow UDP to that port, both on the node's \
+             network and in that machine's firewall"
+        );
+        let allows_relay =
+            self.cluster_of(conn).is_some_and(|cluster| cluster.config.kind != ClusterNetwork::Public);
+        let alternative =
+            if allows_relay { ", or ask the operator to enable the relay for nodes without UDP" } else { "" };
+        Refusal { hint: hint + alternative, ..refusal }
     }
 
     /// Records that a seed, or else the member's server, has received a request from `source`. Must
@@ -136,6 +168,19 @@ impl Broker {
     }
 }
 
+/// Lists the ports that some suspicions refer to, as in "UDP port 3478 of the server".
+fn name_ports<'a>(suspicions: impl IntoIterator<Item = &'a Suspicion>) -> Option<String> {
+    let name = |suspicion: &Suspicion| match suspicion.symptom {
+        Symptom::PortBlocked(port) | Symptom::AlternatePortBlocked(port) => {
+            Some(format!("UDP port {port} of {}", suspicion.host))
+        }
+        Symptom::SourceRewritten(_) => None,
+    };
+
+    let names: Vec<String> = suspicions.into_iter().filter_map(name).collect();
+    (!names.is_empty()).then(|| names.join(" or "))
+}
+
 /// The evidence for and against each suspicion.
 #[derive(Default)]
 struct Tally {
@@ -153,7 +198,7 @@ impl Tally {
         let presence = member.presence;
         let mut symptoms = Vec::new();
 
-        if presence.addresses.behavior().is_some_and(|behavior| behavior.udp_blocked) {
+        if presence.addresses.is_udp_blocked() {
             symptoms = member.primary_ports();
         } else if let Some(rewrite) = member.rewrite() {
             self.contradicted.extend(member.primary_ports());
@@ -236,7 +281,7 @@ impl StunClient<'_> {
 
     /// Returns `None` if the member's report does not show whether the alternate port responds.
     fn reaches_alternate_port(&self) -> Option<bool> {
-        let behavior = self.presence.addresses.behavior()?;
+        let behavior = self.presence.addresses.reported_behavior()?;
         let is_tested = self.presence.supports(TAKES_ONE_ADDRESS)
             && behavior != NatBehavior::default()
             && behavior.mapping != Some(Mapping::None);
@@ -253,7 +298,7 @@ impl StunClient<'_> {
             return is_comparable && !self.is_external(source) && self.is_external(control_ip);
         }
 
-        let is_neighbor = seed.is_none() && self.presence.identity.is_inside();
+        let is_neighbor = seed.is_none() && self.presence.is_neighbor();
         !is_neighbor && !self.presence.is_in_subnet(source)
     }
 
@@ -272,7 +317,7 @@ impl StunClient<'_> {
     /// the address, the member's local subnet is used instead.
     fn network(&self) -> IpAddr {
         // The subnets of the server's own network are all related.
-        if self.presence.identity.is_inside() {
+        if self.presence.is_neighbor() {
             return Ipv4Addr::UNSPECIFIED.into();
         }
 

@@ -2,26 +2,27 @@
 //!
 //! A dial-back only proves reachability if it comes from an address that the node has never
 //! contacted. If the server has a second address, the dial-back is sent from there. Otherwise, the
-//! broker asks other machines, called *witnesses*, to send it. It prefers seeds and falls back to
-//! publicly reachable members if no seed has a suitable address.
+//! broker asks other machines, called *witnesses*, to send it. It prefers seeds and replicated
+//! servers, and falls back to publicly reachable members if those have no suitable address.
 //!
 //! If the node has already contacted a witness, a dial-back from that witness proves nothing and
 //! the node must ignore it. Nodes with an older protocol revision do not implement this rule, so
 //! witnesses are not used for them.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
-use meetpoint_proto::wire::{ServerMessage, StunServer, TAKES_WITNESSES};
+use meetpoint_proto::wire::{RETRIES_CHECKS, ServerMessage, StunServer, TAKES_WITNESSES};
 use meetpoint_proto::{ClusterName, Filtering, NetworkClass, addr};
 
 use super::Trigger;
 use crate::Broker;
 use crate::api::{ConnId, Output};
 use crate::source::same_site;
-use crate::state::{Cluster, DialBack};
+use crate::state::{Cluster, DialBack, Occasion, Presence};
 
-/// The number of seeds that send each dial-back. The node may use one for STUN and another as its
+/// The number of seeds or servers that send each dial-back. The node may use one for STUN and another as its
 /// relay.
 const MAX_SEED_WITNESSES: usize = 3;
 /// The number of members that send each dial-back.
@@ -53,9 +54,16 @@ impl Broker {
         if !presence.supports(TAKES_WITNESSES) || !addr::is_public(to.ip()) {
             return Delivery::NoSender;
         }
-        if let Some(orders) = by_seeds(cluster, conn, dial_back) {
+        if let Some(orders) =
+            by_seeds(cluster, conn, dial_back).or_else(|| self.by_servers(presence, dial_back))
+        {
             self.outputs.extend(orders);
             return Delivery::Conclusive;
+        }
+
+        // A proven member is a witness itself, so its routine tests do not burden a few others.
+        if dial_back.occasion == Occasion::Routine && !presence.addresses.has_proof() {
+            return Delivery::NoSender;
         }
 
         let orders = self.by_members(cluster, conn, dial_back);
@@ -65,7 +73,7 @@ impl Broker {
 
         // A member's own firewall may drop the dial-back, so its silence does not count against a
         // node that has received unsolicited packets from the server.
-        let behavior = presence.addresses.behavior();
+        let behavior = presence.addresses.reported_behavior();
         let may_be_open =
             behavior.is_some_and(|nat| nat.filtering != Some(Filtering::AddressAndPortDependent));
         self.outputs.extend(orders);
@@ -88,6 +96,31 @@ impl Broker {
         let servers = self.site(conn).map(|site| &site.stun).or(own);
         let has_alternate = |stun: &StunServer| stun.alternate.is_some_and(|ip| ip.is_ipv4() == is_ipv4);
         servers.is_some_and(|servers| servers.iter().any(has_alternate))
+    }
+
+    /// Returns the requests to the replicated servers, or `None` if they all have the same address.
+    ///
+    /// Most nodes are behind a NAT that filters, and are not made to wait for a test that fails.
+    fn by_servers(&self, presence: &Presence, dial_back: DialBack) -> Option<Vec<Output>> {
+        let DialBack { nonce, to, .. } = dial_back;
+        if !presence.supports(RETRIES_CHECKS) || presence.addresses.likely_reachable().is_none() {
+            return None;
+        }
+
+        let sites = self.servers.iter().flat_map(|site| &site.stun);
+        let own = &self.clusters.get(&presence.cluster)?.config.stun;
+        let ips = sites.chain(own).map(|stun| stun.primary.ip()).filter(|ip| is_elsewhere(*ip, to));
+        if ips.collect::<BTreeSet<IpAddr>>().len() < 2 {
+            return None;
+        }
+
+        let servers = [None].into_iter().chain(self.round_trips.other_servers().iter().copied().map(Some));
+        Some(
+            servers
+                .take(MAX_SEED_WITNESSES)
+                .map(|server| Output::DialBackByServer { server, to, nonce })
+                .collect(),
+        )
     }
 
     /// Returns the requests to members, which are selected using the random nonce.

@@ -5,8 +5,9 @@
 //! prevents a node from directing its peers' traffic at a third party. Until the first observation,
 //! the IP address of the control connection qualifies too.
 //!
-//! Private addresses are always shared in clusters that are effectively PRIVATE. In other clusters,
-//! they are only shared with peers that may have a route to them.
+//! Private addresses are always shared between nodes that a private cluster would admit, so that an
+//! upgrade of the cluster never disconnects a pair. Otherwise, they are only shared with peers that
+//! may have a route to them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -110,9 +111,12 @@ impl Broker {
             .observed_or_claimed()
             .any(|own| recipient_ips().any(|other| same_site(own.ip(), other)));
         let is_page_inside = recipient.identity.page_ip().is_some_and(|ip| !addr::is_public(ip));
-        if (is_same_site || is_page_inside || (node.identity.is_inside() && recipient.identity.is_inside()))
-            && !candidates.is_empty()
-        {
+        let is_private_pair = node.identity.has_private_source() && recipient.identity.has_private_source();
+
+        // A new member's first observation is imminent, and is worth waiting for.
+        let is_ready =
+            !candidates.is_empty() || (is_private_pair && !node.classification.awaits_first_class());
+        if (is_same_site || is_page_inside || is_private_pair) && is_ready {
             candidates.extend(local_hosts.map(host));
         } else if !candidates.is_empty() || node.relays.has_allocation() {
             // The recipient may not have a route to these addresses, so they are not enough to

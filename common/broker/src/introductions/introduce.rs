@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use hkdf::Hkdf;
 use meetpoint_proto::wire::{Introduction, ServerMessage, TAKES_ONE_ADDRESS};
-use meetpoint_proto::{Mapping, NatBehavior, NetworkClass, NodeId, TicketId, TicketKey, addr};
+use meetpoint_proto::{Filtering, Mapping, NatBehavior, NetworkClass, NodeId, TicketId, TicketKey, addr};
 use sha2::Sha256;
 
 use crate::api::{ConnId, Event, Output};
@@ -40,6 +40,9 @@ pub(crate) enum Cause {
     /// The broker has learned more about the nodes' NATs or addresses since their last
     /// introduction.
     NewInformation,
+    /// The requester's checks have not reached this passive target, so a firewall probably filters
+    /// its packets, whatever it has measured earlier.
+    Unreached(NodeId),
     /// An early inbound packet has probably moved this node's mapping, so its port must be guessed.
     /// Unless `is_last` is set, the other node is suspected next.
     MovedPort { node: NodeId, is_last: bool },
@@ -48,11 +51,15 @@ pub(crate) enum Cause {
 impl Cause {
     /// Returns the NAT behavior that the introduction attributes to `node`.
     fn behavior_of(self, node: &Presence) -> Option<NatBehavior> {
-        if matches!(self, Self::MovedPort { node: moved, .. } if moved == node.node) {
-            node.addresses.behavior().map(NatBehavior::with_moved_port)
-        } else {
-            node.addresses.behavior()
-        }
+        let behavior = node.addresses.behavior()?;
+
+        Some(match self {
+            Self::MovedPort { node: moved, .. } if moved == node.node => behavior.with_moved_port(),
+            Self::Unreached(target) if target == node.node => {
+                NatBehavior { filtering: Some(Filtering::AddressAndPortDependent), ..behavior }
+            }
+            _ => behavior,
+        })
     }
 }
 
@@ -97,7 +104,8 @@ impl Broker {
             };
 
         // At least one side must send first. If both nodes are reachable, the requester does.
-        let target_active = !target.classification.is_proven() && !tests_declaration(now, requester, target);
+        let target_active = matches!(cause, Cause::Unreached(_))
+            || (!target.classification.is_proven() && !tests_declaration(now, requester, target));
         let requester_active =
             !requester.classification.is_proven() || !target_active || has_fixed_port(requester);
 

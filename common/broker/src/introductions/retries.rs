@@ -2,17 +2,19 @@
 //!
 //! Two kinds of attempt can fail in a way that more checks cannot repair:
 //!
-//! * The target has declared itself PUBLIC and waits for the requester's checks, but a firewall
-//!   drops them. In the retry, both nodes send checks.
+//! * The target counts as reachable and waits for the requester's checks, but a firewall drops
+//!   them. In the retry, both nodes send checks.
 //! * A check has reached a NAT before the node behind it sent its own, and the NAT has reacted by
 //!   moving the mapping. This is a race that the nodes cannot avoid before they know their NATs. In
 //!   the retry, the peer guesses the port. If both NATs behave like this, each gets one retry.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::{Filtering, Mapping, NatBehavior, TicketId};
 
 use crate::Broker;
+use crate::classification::Trigger;
 use crate::introductions::introduce::Cause;
 use crate::state::{Presence, Timer};
 
@@ -53,10 +55,13 @@ impl Broker {
         let requester = record.asker;
         let target = record.target;
 
-        if record.is_target_passive
-            && let Some(presence) = self.presence_mut(target)
-        {
-            presence.classification.schedule_retest(Some(now + DECLARATION_BACKOFF));
+        if record.is_target_passive {
+            self.classify(now, target, Trigger::NotReachedByPeer);
+            if let Some(presence) =
+                self.presence_mut(target).filter(|node| node.classification.is_declared_public())
+            {
+                presence.classification.schedule_retest(Some(now + DECLARATION_BACKOFF));
+            }
         }
 
         let presences = self.presence(requester).zip(self.presence(target));
@@ -74,7 +79,7 @@ impl Broker {
         let rtt = requester.liveness.rtt().max(target.liveness.rtt()).unwrap_or_default();
         let at = record.retry_from? + RETRY_DELAY + rtt * RETRY_ROUND_TRIPS;
         if record.is_target_passive {
-            return target.classification.is_declared_public().then_some((at, Cause::NewInformation));
+            return has_common_family(requester, target).then_some((at, Cause::Unreached(target.node)));
         }
 
         let mut sides = [(requester, target), (target, requester)].into_iter();
@@ -97,4 +102,10 @@ fn may_have_moved(node: &Presence, peer: &Presence) -> bool {
 
     node.addresses.behavior().is_some_and(|nat| nat.early_inbound == Some(true))
         && peer.addresses.behavior().is_some_and(can_guess)
+}
+
+/// Returns whether the requester can send UDP to the target, were it not for a firewall.
+fn has_common_family(requester: &Presence, target: &Presence) -> bool {
+    let is_shared = |from: SocketAddr| target.addresses.observed().any(|to| to.is_ipv4() == from.is_ipv4());
+    !requester.addresses.is_udp_blocked() && requester.addresses.observed_or_claimed().any(is_shared)
 }

@@ -35,6 +35,10 @@ impl Broker {
             self.hints.note(now, &cluster, source, behavior);
         }
 
+        if behavior.udp_blocked != previous.is_some_and(|previous| previous.udp_blocked) {
+            self.classify(now, conn, Trigger::UdpChanged);
+        }
+
         let Some(presence) = self.presence(conn) else { return };
         let tickets: Vec<TicketId> = presence.introductions.tickets().copied().collect();
         for ticket in tickets {

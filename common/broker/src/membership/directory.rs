@@ -12,9 +12,10 @@
 mod lagging;
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use meetpoint_proto::ClusterName;
-use meetpoint_proto::wire::{PEERS_PER_MESSAGE, PeerInfo, ServerMessage, encode};
+use meetpoint_proto::wire::{KEEPS_PEER_LIST, PEERS_PER_MESSAGE, PeerInfo, ServerMessage, encode};
 
 use crate::Broker;
 use crate::api::{ConnId, Output};
@@ -36,6 +37,15 @@ impl Broker {
         let frames = known.unwrap_or_else(|| self.write_directory(&name));
         self.outputs.extend(frames.into_iter().map(|frame| Output::SendFrame { conn, frame }));
         self.note_directory_sent(conn);
+    }
+
+    /// Sends the empty page that marks a new member's directory as complete, unless the members of
+    /// an earlier broker may still be reconnecting.
+    pub(crate) fn end_first_directory(&mut self, now: Instant, conn: ConnId) {
+        let keeps_list = self.presence(conn).is_some_and(|presence| presence.supports(KEEPS_PEER_LIST));
+        if keeps_list && !self.expects_earlier_members(now) {
+            self.send(conn, ServerMessage::Peers { peers: Vec::new() });
+        }
     }
 
     fn write_directory(&mut self, name: &ClusterName) -> Vec<Arc<str>> {

@@ -205,6 +205,12 @@ impl Broker {
         self.returns.as_mut()?.deferred.remove(&conn).map(|(_, challenge)| challenge)
     }
 
+    /// Returns whether the members of an earlier broker may still be reconnecting. Idle ones take
+    /// longer than requests wait for them.
+    pub(crate) fn expects_earlier_members(&self, now: Instant) -> bool {
+        self.returns.as_ref().is_none_or(|returns| now < returns.until + CUT_OFF_TIMEOUT)
+    }
+
     fn running_returns(&mut self, now: Instant) -> Option<&mut Returns> {
         self.returns.as_mut().filter(|returns| now < returns.until)
     }

@@ -43,6 +43,11 @@ impl RoundTrips {
         self.other_numbers = others;
     }
 
+    /// Returns the numbers of the other replicated servers.
+    pub(crate) fn other_servers(&self) -> &[u64] {
+        &self.other_numbers
+    }
+
     pub(crate) fn note(&mut self, cluster: &ClusterName, source: IpAddr, rtts: &[RelayRtt]) {
         for cluster in [None, Some(cluster)] {
             for network in [None, Some(network_of(source))] {

@@ -146,6 +146,19 @@ pub(crate) struct AbsentNode {
     pub(crate) is_ephemeral: bool,
     /// The node has left or exited, as opposed to losing its connection.
     pub(crate) has_exited: bool,
+    /// Why the node has no permits once it is overdue.
+    pub(crate) denial: Denial,
+}
+
+/// Why a permit denies everything.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Denial {
+    /// A pass has expired, or the peer has been offline for too long. Access resumes when the node
+    /// rejoins.
+    #[default]
+    Lapsed,
+    /// The rules, the operator or a limit do not allow the pair.
+    Revoked,
 }
 
 /// The access state of a cluster.

@@ -21,7 +21,7 @@ use meetpoint_proto::{ClusterName, LeaseName, NodeId, NodeName, PresenceId, Reac
 
 pub(crate) use addresses::{Addresses, Observation, TestResult};
 pub(crate) use certificate::MemberCertificate;
-pub(crate) use classification::{Classification, DialBack, ProbationStart, Stage};
+pub(crate) use classification::{Classification, DialBack, Occasion, ProbationStart, Stage};
 pub(crate) use identity::{Claims, Identity};
 pub(crate) use introductions::{Introductions, Place, Request};
 pub(crate) use liveness::Liveness;
@@ -122,6 +122,11 @@ impl Presence {
         })
     }
 
+    /// Returns whether the node is known to share a private network with its server.
+    pub(crate) fn is_neighbor(&self) -> bool {
+        self.identity.is_inside() || self.addresses.has_local_nat()
+    }
+
     pub(crate) fn reachability(&self) -> Option<Reachability> {
         let found = self.classification.found()?;
         Some(Reachability::of(found.class, found.relayed, self.addresses.observed()))
@@ -154,6 +159,7 @@ impl Presence {
             on_probation: self.classification.is_failing(),
             observed: self.addresses.observed().collect(),
             has_ipv6: self.addresses.has_ipv6(),
+            is_relay_only: self.classification.is_relayed() && !self.is_page() && !self.addresses.has_own(),
             behavior: self.addresses.credible_behavior(),
             rtt: self.liveness.rtt(),
             offers: Arc::clone(&self.offers),

@@ -34,7 +34,7 @@ fn introduced(mut rig: Rig) -> (Rig, ConnId, ConnId) {
 fn permits(rig: &Rig, conn: ConnId, n: u16) -> Vec<bool> {
     rig.sent(conn)
         .filter_map(|message| match message {
-            ServerMessage::Permit { peer, permit } if *peer == id(n) => Some(!permit.is_denial()),
+            ServerMessage::Permit { peer, permit, .. } if *peer == id(n) => Some(!permit.is_denial()),
             _ => None,
         })
         .collect()
@@ -201,6 +201,7 @@ fn a_lock_out_reaches_absent_nodes_and_watchers() {
     let ann = rig.user(1, "ann");
     rig.say(ann, ClientMessage::WatchPermits { peers: vec![id(2)] });
     assert_eq!(permits(&rig, ann, 2), [false]);
+    assert!(!has_lapsed(&rig, ann));
 }
 
 #[test]
@@ -219,6 +220,11 @@ fn only_a_next_pass_prolongs_a_membership_and_at_a_limited_rate() {
     rig.live(Duration::from_secs(1));
     assert_eq!(rig.refusal(conn), Some(Code::PassExpired));
     assert_eq!(permits(&rig, ann, 2), [false]);
+    assert!([ann, conn].into_iter().all(|conn| has_lapsed(&rig, conn)));
+}
+
+fn has_lapsed(rig: &Rig, conn: ConnId) -> bool {
+    rig.sent(conn).any(|message| matches!(message, ServerMessage::Permit { lapsed: true, .. }))
 }
 
 #[test]

@@ -396,9 +396,9 @@ fn claims_of_a_node_do_not_improve_its_class() {
 
 /// A NAT may have let a dial-back in because it remembers another node that had the port before.
 #[test]
-fn proof_of_reachability_is_repeated() {
+fn an_older_nodes_proof_of_reachability_is_repeated_once() {
     let proven = |rig: &mut Rig| {
-        let conn = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
+        let conn = join_as(rig, 1, "20.0.0.11:5000", "10.0.1.2", |hello| hello.revision = 9);
         rig.observe(conn, "20.0.0.11:7000");
         prove(rig, conn);
         assert_eq!(rig.class(conn), Some((NetworkClass::PublicReachable, Evidence::Proven)));

@@ -3,6 +3,7 @@
 mod access;
 mod announcements;
 mod broker;
+mod changing_networks;
 mod claims;
 mod classification;
 mod contention;

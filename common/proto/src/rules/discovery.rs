@@ -129,6 +129,12 @@ impl Found {
     pub const fn new(class: NetworkClass, evidence: Evidence) -> Self {
         Self { class, evidence, relayed: false }
     }
+
+    /// The class of a node that gets no STUN responses.
+    #[must_use]
+    pub const fn without_udp(relayed: bool) -> Self {
+        Self { class: NetworkClass::Unreachable, evidence: Evidence::Observed, relayed }
+    }
 }
 
 /// The class that follows from the discovery, and the row that decides.
@@ -150,9 +156,7 @@ pub fn refine(
         Becomes::Reachable => Ok(Found::new(NetworkClass::PublicReachable, Evidence::Proven)),
         Becomes::Open => Ok(Found::new(NetworkClass::PublicOpen, Evidence::Proven)),
         Becomes::Answered => Ok(Found::new(discovery.answered, Evidence::Observed)),
-        Becomes::Relayed => {
-            Ok(Found { relayed: true, ..Found::new(NetworkClass::Unreachable, Evidence::Observed) })
-        }
+        Becomes::Relayed => Ok(Found::without_udp(true)),
         Becomes::Rejected(code) => Err(code),
     };
     (row, found)

@@ -2,7 +2,7 @@
 //!
 //! | Kind | Source | Gathered by |
 //! |---|---|---|
-//! | host | the machine's interfaces | [`Agent::host_candidates`] |
+//! | host | the machine's interfaces, and its host's | [`Agent::host_candidates`] |
 //! | mapped | a port that the router forwards | [`Agent::mapped_candidates`] |
 //! | relayed | allocations on relays | [`crate::relay::RelaySet::candidates`] |
 //!
@@ -15,10 +15,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use meetpoint_proto::addr;
-use meetpoint_proto::wire::ClientMessage;
+use meetpoint_proto::addr::{self, AddressClass};
+use meetpoint_proto::wire::{ClientMessage, MAX_HOST_CANDIDATES};
 
 use super::Agent;
+use crate::control::WelcomeInfo;
 
 /// The candidates that the node reports to the server, by kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +49,13 @@ impl Agent {
         }
     }
 
+    /// Tells the server if a NAT separates the node from the server's private network.
+    pub(super) fn report_local_nat(&mut self) {
+        if self.outer_ip().is_some() && self.server_accepts_new_types() {
+            self.env.send(ClientMessage::LocalNat);
+        }
+    }
+
     /// Returns the external addresses that may lead to the main socket, other than the observed
     /// one.
     fn mapped_candidates(&self) -> Vec<SocketAddr> {
@@ -68,6 +76,33 @@ impl Agent {
         hosts.retain(|host| {
             !self.tunnels.contains(&host.ip()) || addr::is_public(host.ip()) || is_needed(host.ip())
         });
+
+        if let Some(published) = self.published_addr() {
+            hosts.insert(hosts.len().min(1), published);
+            hosts.truncate(MAX_HOST_CANDIDATES);
+        }
         hosts
+    }
+
+    /// Returns the address that a NAT on the server's private network may forward to the node.
+    ///
+    /// Only a port that the user has chosen can be forwarded. A peer's checks to any other port
+    /// would be dropped, and would make a Linux host move the node's mapping.
+    fn published_addr(&self) -> Option<SocketAddr> {
+        let ip = self.outer_ip()?;
+        let configured = self.env.config.node_addr.filter(|addr| addr.ip() == ip);
+
+        configured.or(self.nat.fixed_port.map(|port| SocketAddr::new(ip, port)))
+    }
+
+    /// Returns the node's address on the server's private network, if a NAT separates it from that
+    /// network. For a node in a container, this is an address of the host.
+    fn outer_ip(&self) -> Option<IpAddr> {
+        let WelcomeInfo { observed, server, local, .. } = *self.membership.as_ref()?;
+        let is_translated = observed != local && !self.network.has_ip(observed);
+
+        // If the server has a public address, a private source belongs to a proxy in front of it.
+        let is_private = addr::classify(observed) == AddressClass::Private && !addr::is_public(server);
+        (is_translated && is_private && self.network.has_family(observed.is_ipv6())).then_some(observed)
     }
 }

@@ -4,12 +4,15 @@
 //! network*. After joining, the agent uses the effective network to decide whether to start
 //! components such as NAT discovery and relaying.
 
+use std::net::SocketAddr;
+
+use meetpoint_proto::rules::Found;
 use meetpoint_proto::wire::{ClientMessage, IGNORES_NEW_TYPES, Refusal, Renewal, Resumption, StunAccess};
-use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, addr};
+use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, Evidence, NetworkClass, addr};
 use web_time::Instant;
 
-use super::Agent;
 use super::sites::{RelayList, Sites};
+use super::{Agent, Timer};
 use crate::api::Event;
 use crate::control::WelcomeInfo;
 use crate::env::ServerClock;
@@ -28,10 +31,10 @@ impl Agent {
             self.set_has_rules(now, membership.has_rules);
         }
         self.env.event(Event::Joined { effective, kind, again: is_rejoin });
+        self.env.report_network(effective);
 
         self.env.has_session = true;
-        self.present.clear();
-        self.listed_until.clear();
+        self.await_peer_list(now);
         self.reported_candidates = None;
         self.relay_list = RelayList::default();
 
@@ -39,6 +42,7 @@ impl Agent {
         let previous = self.membership.as_ref().map(|previous| &previous.certificate.name);
         let is_renamed = previous.is_some_and(|previous| *previous != membership.certificate.name);
         self.apply_membership(now, membership);
+        self.report_local_nat();
         if !is_rejoin {
             self.claim_address(now);
         }
@@ -100,6 +104,7 @@ impl Agent {
     pub(super) fn on_session_ended(&mut self, now: Instant) {
         self.env.has_session = false;
         self.env.quiet = None;
+        self.timers.set(Timer::PeerList, None);
         self.reset_power();
         self.nat.stop(&mut self.env);
         self.leases.server_lost();
@@ -151,11 +156,11 @@ impl Agent {
         !violates_private_only && !changes_fixed_network
     }
 
-    /// Stops the node because the server has reported an unacceptable effective network.
+    /// Disconnects because the server has reported an unacceptable effective network.
     fn reject_network_change(&mut self, now: Instant, membership: &WelcomeInfo, effective: EffectiveNetwork) {
         let detail = format!("the server unexpectedly switched a {} cluster to {effective}", membership.kind);
         let refusal = Refusal::new(Code::ClusterTypeMismatch).detail(detail);
-        self.control(now, |control, env| control.quit(env, refusal));
+        self.control(now, |control, env| control.handle_refusal(env, now, refusal));
     }
 
     /// Stores the session parameters, then starts or stops each component according to the
@@ -171,6 +176,7 @@ impl Agent {
             // A page does not know its local address, and only sends through the relay or WebRTC.
             loopback: membership.local.is_loopback() || self.env.is_page,
             local: membership.local,
+            has_private_source: !addr::is_public(membership.observed),
             alternates: self.sites.alternates(),
         });
         self.choose_relay();
@@ -229,7 +235,7 @@ impl Agent {
 
         let mut requests_to_resend = Vec::new();
         if changed {
-            self.env.event(Event::ClusterChanged { effective });
+            self.env.report_network(effective);
             // Pending introductions contain the old addresses, so they must be requested again.
             requests_to_resend = self.requests.detach(|_| true);
         }
@@ -250,6 +256,34 @@ impl Agent {
         self.relays.renew();
         self.relays.probe_allocations(now, &mut self.env);
         self.replace_relays(now);
+    }
+
+    /// Handles the class that the server has assigned to the node.
+    pub(super) fn on_classified(
+        &mut self,
+        now: Instant,
+        found: Found,
+        observed: Option<SocketAddr>,
+        is_on_probation: bool,
+    ) {
+        let Found { class, evidence, relayed } = found;
+        if !is_on_probation && let Some(membership) = &self.membership {
+            self.control.note_admission(membership.effective);
+        }
+        if class == NetworkClass::Unreachable {
+            // The report that caused this may have been delayed by an outage that is now over.
+            self.nat.suspect(now);
+        }
+
+        // If a test has gained or lost the proof, a firewall has changed since it was measured.
+        let is_proven = evidence == Evidence::Proven;
+        let has_flipped = self.is_proven.replace(is_proven).is_some_and(|was| was != is_proven);
+        if has_flipped && self.nat.contradicts_proof(is_proven) {
+            self.nat.start(&mut self.env, &self.network, now);
+        }
+
+        self.rendezvous.classified(class, observed);
+        self.env.event(Event::Classified { class, evidence, observed, relayed });
     }
 
     /// Handles a renewed certificate. The new STUN credential allows the node to keep refreshing

@@ -1,15 +1,13 @@
 //! Routes the server's messages to the components that handle them.
 
-use meetpoint_proto::wire::{PeerInfo, RoomUpdate, ServerMessage};
-use meetpoint_proto::{NodeId, NodeName, addr};
+use meetpoint_proto::addr;
+use meetpoint_proto::rules::Found;
+use meetpoint_proto::wire::{RoomUpdate, ServerMessage};
 use web_time::Instant;
 
 use super::Agent;
 use crate::api::Event;
 use crate::path;
-
-/// The number of announced peers whose arrival is tracked, unless `max_peers` is higher.
-const MAX_PRESENT_PEERS: usize = 1_024;
 
 impl Agent {
     /// Handles a message that the control state machine has passed on.
@@ -17,9 +15,8 @@ impl Agent {
         self.power_message(now, &message);
 
         match message {
-            ServerMessage::Classified { class, evidence, observed, relayed } => {
-                self.rendezvous.classified(class, evidence, observed);
-                self.env.event(Event::Classified { class, evidence, observed, relayed });
+            ServerMessage::Classified { class, evidence, observed, relayed, probation } => {
+                self.on_classified(now, Found { class, evidence, relayed }, observed, probation);
             }
             ServerMessage::Cluster { effective, stun } => self.on_cluster_changed(now, effective, stun),
             // The driver maintains the list of servers.
@@ -30,6 +27,7 @@ impl Agent {
                 self.survey
                     .with_socket(&mut self.env, to.is_ipv6(), |env| self.nat.witness(env, now, to, nonce));
             }
+            ServerMessage::Peers { peers } if peers.is_empty() => self.complete_peer_list(),
             ServerMessage::Peers { peers } => {
                 for peer in peers {
                     self.on_peer_listed(now, peer);
@@ -60,7 +58,10 @@ impl Agent {
                 self.set_has_rules(now, has_rules);
                 self.watch_all_permits();
             }
-            ServerMessage::Permit { peer, permit } if self.is_at_home() => {
+            ServerMessage::Permit { peer, permit, lapsed } if self.is_at_home() => {
+                if lapsed && permit.is_denial() {
+                    self.env.event(Event::AccessLapsed(peer));
+                }
                 self.on_permit(now, peer, *permit);
             }
             ServerMessage::Room { room, update: RoomUpdate::Left(id), is_final: true, .. } => {
@@ -73,41 +74,6 @@ impl Agent {
             }
             // The control machine handles all other messages itself.
             _ => self.env.counters.control_refused += 1,
-        }
-    }
-
-    /// Passes a peer on to the application, unless it is not trusted or has an invalid name.
-    fn on_peer_listed(&mut self, now: Instant, peer: PeerInfo) {
-        let Some(peer) = self.verified_entry(now, peer) else { return };
-        let Ok(name) = peer.name.parse::<NodeName>() else {
-            self.env.counters.control_refused += 1;
-            return;
-        };
-
-        if peer.id != self.id {
-            if self.present.len() < MAX_PRESENT_PEERS.max(self.env.max_peers) && self.present.insert(peer.id)
-            {
-                self.requests.arrived(now, &peer.id, &name);
-            }
-
-            self.rendezvous.peer_classified(peer.id, peer.class);
-            if let Some(known) = self.peers.get_mut(&peer.id) {
-                known.is_present = peer.name == known.name.as_str();
-            }
-            self.env.event(Event::Peer(peer));
-        }
-    }
-
-    fn on_peer_left(&mut self, now: Instant, id: NodeId, silent: bool) {
-        self.present.remove(&id);
-        self.listed_until.remove(&id);
-        if let Some(peer) = self.peers.get_mut(&id) {
-            peer.is_present = false;
-        }
-
-        self.env.event(Event::PeerLeft { id, silent });
-        if silent {
-            self.repeat_requests_for(now, id);
         }
     }
 }

@@ -10,11 +10,11 @@
 //! expired address.
 
 use meetpoint_proto::wire::{ClientMessage, ServerMessage, StunAccess, TAKES_DORMANCY};
-use meetpoint_proto::{Mapping, NodeId, SortedSet};
+use meetpoint_proto::{Mapping, NodeId};
 use web_time::{Duration, Instant};
 
 use super::{Agent, Timer};
-use crate::api::{Event, Power};
+use crate::api::Power;
 use crate::control::Control;
 use crate::path;
 
@@ -38,8 +38,6 @@ pub(super) struct PowerState {
     waking_until: Option<Instant>,
     /// The access of a resting node.
     pub(super) stun: Option<StunAccess>,
-    /// Peers from before the dormancy that the server has not named again.
-    unconfirmed: SortedSet<NodeId>,
 }
 
 impl Agent {
@@ -66,19 +64,6 @@ impl Agent {
             ServerMessage::Wanted | ServerMessage::MemberRelay(_) | ServerMessage::Introduction(_) => {
                 self.wake(now);
             }
-            ServerMessage::Peers { peers } if peers.is_empty() => {
-                for id in std::mem::take(&mut self.power.unconfirmed) {
-                    self.listed_until.remove(&id);
-                    if self.present.remove(&id) {
-                        self.env.event(Event::PeerLeft { id, silent: true });
-                    }
-                }
-            }
-            ServerMessage::Peers { peers } => {
-                for peer in peers {
-                    self.power.unconfirmed.remove(&peer.id);
-                }
-            }
             _ => {}
         }
     }
@@ -99,7 +84,7 @@ impl Agent {
         }
         if self.power.waking_until.is_some_and(|until| until <= now || self.has_fresh_candidates()) {
             self.power.waking_until = None;
-            self.power.unconfirmed = self.present.clone();
+            self.peer_list.doubt_all();
             if self.control.is_member() {
                 self.env.send(ClientMessage::Dormant { is_dormant: false });
             }

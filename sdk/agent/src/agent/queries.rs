@@ -30,6 +30,11 @@ impl Agent {
     /// address family. They are kept while the node is disconnected.
     #[must_use]
     pub fn observed_addrs(&self) -> Vec<SocketAddr> {
+        let is_private = self.network.reach().is_none_or(|reach| reach.private_only);
+        if is_private || self.nat.is_udp_blocked() {
+            return Vec::new();
+        }
+
         self.nat.observed().values().copied().collect()
     }
 
@@ -47,10 +52,22 @@ impl Agent {
         self.peers.get(peer)?.path.black_hole()
     }
 
-    /// Returns the port of the relay's STUN server, if it does not respond over UDP.
+    /// Returns the port of the node's STUN server or relay, if it does not respond over UDP.
     #[must_use]
     pub fn blocked_udp_port(&self) -> Option<u16> {
-        if self.env.is_page { None } else { self.relays.home.blocked_udp_port() }
+        if self.env.is_page {
+            return None;
+        }
+
+        let silent_server = self.nat.server().filter(|_| self.nat.is_udp_blocked());
+        self.relays.home.blocked_udp_port().or(silent_server.map(|server| server.port()))
+    }
+
+    /// Returns the alternate port of the STUN server that observes this node.
+    #[must_use]
+    pub fn alternate_stun_port(&self) -> Option<u16> {
+        let primary = self.nat.server()?;
+        self.sites.endpoints.iter().find(|endpoint| endpoint.server.primary == primary)?.server.alternate_port
     }
 
     /// Returns whether the server has listed a relay that this node can use.
@@ -64,6 +81,12 @@ impl Agent {
     #[must_use]
     pub fn last_connect_request(&self, peer: &NodeId) -> Option<Instant> {
         self.peers.get(peer)?.last_request
+    }
+
+    /// Returns whether the node has a session, but the server has stopped responding.
+    #[must_use]
+    pub fn is_server_overdue(&self) -> bool {
+        self.control.is_overdue()
     }
 
     /// Returns whether the node is connected to its cluster's home server.

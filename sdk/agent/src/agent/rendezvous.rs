@@ -18,7 +18,7 @@ use meetpoint_proto::meet::{
 use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::{Candidate, CandidateKind, CertificateText, Introduction};
 use meetpoint_proto::{
-    ClusterName, EffectiveNetwork, Evidence, NetworkClass, NodeId, PublicKey, Signature, SortedMap, TicketId,
+    ClusterName, EffectiveNetwork, NetworkClass, NodeId, PublicKey, Signature, SortedMap, TicketId,
 };
 use web_time::{Duration, Instant};
 
@@ -80,9 +80,9 @@ struct Given {
 pub(super) struct Rendezvous {
     introducers: SortedMap<NodeId, State>,
     /// Whether anybody can reach a peer, as the server has said.
-    classes: SortedMap<NodeId, bool>,
+    classes: SortedMap<NodeId, NetworkClass>,
     /// This node's class, as the server has said.
-    own_class: Option<(NetworkClass, Evidence)>,
+    own_class: Option<NetworkClass>,
     observed: Option<SocketAddr>,
     given: SortedMap<TicketId, Given>,
     by_introducer: SortedMap<NodeId, FixedWindow>,
@@ -90,13 +90,8 @@ pub(super) struct Rendezvous {
 }
 
 impl Rendezvous {
-    pub(super) fn classified(
-        &mut self,
-        class: NetworkClass,
-        evidence: Evidence,
-        observed: Option<SocketAddr>,
-    ) {
-        self.own_class = Some((class, evidence));
+    pub(super) fn classified(&mut self, class: NetworkClass, observed: Option<SocketAddr>) {
+        self.own_class = Some(class);
         self.observed = observed.map(addr::unmap).or(self.observed);
     }
 
@@ -110,7 +105,7 @@ impl Rendezvous {
         if self.classes.len() >= MAX_CLASSES && !self.classes.contains_key(&peer) {
             self.classes.pop_first();
         }
-        self.classes.insert(peer, class.is_public_and_reachable());
+        self.classes.insert(peer, class);
     }
 
     fn open(&self) -> Vec<NodeId> {
@@ -125,17 +120,23 @@ fn spend(table: &mut SortedMap<NodeId, FixedWindow>, now: Instant, node: NodeId,
     table.get_or_insert(node, FixedWindow::new(max, RATE_WINDOW)).take(now).is_ok()
 }
 
+/// Returns whether a node of this class introduces its peers.
+///
+/// A public address is enough, because a server with one address cannot prove reachability. A guest
+/// only asks peers to which it has a direct path, and need not trust them.
+fn may_introduce(class: NetworkClass) -> bool {
+    class.is_public_and_reachable() || class == NetworkClass::PublicUndefined
+}
+
 impl Agent {
-    /// The state that this node needs to introduce its peers. `None` unless the node was proven to be publicly reachable and the
-    /// cluster is effectively PUBLIC.
+    /// The state that this node needs to introduce its peers. `None` unless the node has a public
+    /// address or is publicly reachable, and the cluster is effectively PUBLIC.
     #[must_use]
     pub fn serving(&self, now: Instant) -> Option<Serving> {
         let membership = self.membership.as_ref().filter(|_| !self.needs_home())?;
         let is_public = membership.effective == EffectiveNetwork::Public && !self.env.is_private_only();
-        let is_proven = |(class, evidence): (NetworkClass, Evidence)| {
-            class.is_public_and_reachable() && evidence == Evidence::Proven
-        };
-        self.rendezvous.own_class.filter(|own| is_public && is_proven(*own))?;
+        self.rendezvous.own_class.filter(|class| is_public && may_introduce(*class))?;
+
         Some(Serving {
             cluster: self.env.config.cluster.clone(),
             cluster_key: membership.cluster_key,
@@ -178,13 +179,15 @@ impl Agent {
             .filter(|(peer, state)| is_over(peer, state))
             .map(|(peer, state)| (*peer, *state))
             .collect();
-        // Peers that the server has classified as reachable come first, then peers of unknown class.
+        // Peers that the server has classified as reachable come first.
         let class = |peer: &NodeId| self.rendezvous.classes.get(peer).copied();
         let peers = self.peers.keys().filter(|peer| {
-            is_direct(peer) && class(peer) != Some(false) && !self.rendezvous.introducers.contains_key(*peer)
+            is_direct(peer)
+                && class(peer).is_none_or(may_introduce)
+                && !self.rendezvous.introducers.contains_key(*peer)
         });
-        let (reachable, unknown): (Vec<NodeId>, Vec<NodeId>) =
-            peers.copied().partition(|peer| class(peer).is_some());
+        let (reachable, others): (Vec<NodeId>, Vec<NodeId>) =
+            peers.copied().partition(|peer| class(peer).is_some_and(NetworkClass::is_public_and_reachable));
         for (peer, state) in over {
             self.rendezvous.introducers.remove(&peer);
             if !matches!(state, State::Resting { .. }) {
@@ -193,7 +196,7 @@ impl Agent {
         }
         let is_asked = |state: &&State| !matches!(state, State::Resting { .. });
         let asked = self.rendezvous.introducers.values().filter(is_asked).count();
-        for peer in reachable.into_iter().chain(unknown).take(MAX_INTRODUCERS.saturating_sub(asked)) {
+        for peer in reachable.into_iter().chain(others).take(MAX_INTRODUCERS.saturating_sub(asked)) {
             self.rendezvous.introducers.insert(peer, State::Opening);
             self.env.push(Output::OpenIntroducer { peer });
         }

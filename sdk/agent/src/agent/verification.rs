@@ -150,8 +150,7 @@ impl Agent {
         }
         let unlisted = self.listed_until.remove_where(|_, until_unix_s| !verifier.watch(now, *until_unix_s));
         for (id, _) in unlisted {
-            self.present.remove(&id);
-            self.env.event(Event::PeerLeft { id, silent: true });
+            self.unlist(id, true);
         }
         self.rooms.expire_passes(&mut self.env, now);
 

@@ -9,8 +9,8 @@ use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, Evidence, NatBehavior, N
 /// An event for the application.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// The node has joined and is online. Its list of peers is reset, and the online peers follow
-    /// as [`Event::Peer`].
+    /// The node has joined and is online. Separate events follow for everything that has changed
+    /// since its last session.
     Joined {
         /// The cluster's effective network.
         effective: EffectiveNetwork,
@@ -60,6 +60,9 @@ pub enum Event {
     },
     /// The pass of a verified peer has expired. Its path is closed next.
     PeerExpired(NodeId),
+    /// The permit for a peer is about to deny everything, because a pass has expired or the peer
+    /// has been offline for too long.
+    AccessLapsed(NodeId),
     /// The control connection has closed or failed to open. The agent retries automatically,
     /// possibly with another server.
     Disconnected {

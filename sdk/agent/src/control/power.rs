@@ -79,6 +79,10 @@ impl Control {
         self.state = State::Suspended { retry_at };
         self.servers.end_round();
         env.push(Output::CloseControl);
+
+        if matches!(step, Step::Lost) || std::mem::take(&mut self.is_moving) {
+            env.event(Event::Disconnected { refusal: None, retry_in: Duration::ZERO });
+        }
         env.event(Event::Disconnected { refusal: None, retry_in: Duration::ZERO });
         step
     }

@@ -102,6 +102,11 @@ impl Outstanding {
 }
 
 impl Control {
+    /// Returns whether the node has a session, but the server's response to a ping is overdue.
+    pub(crate) fn is_overdue(&self) -> bool {
+        matches!(&self.state, State::Member(presence) if presence.outstanding.is_overdue())
+    }
+
     /// Sets how much the node needs its server. Higher urgency shortens a running backoff.
     pub(crate) fn set_urgency(&mut self, env: &mut Env, now: Instant, urgency: Urgency) {
         let has_grown = urgency > self.urgency;

@@ -243,6 +243,13 @@ impl Servers {
         self.known[self.current].is_foreign |= is_foreign;
     }
 
+    /// Notes that the current server can't serve this node for now, so that the next round need not
+    /// begin with it.
+    pub(crate) fn pass_over(&mut self, is_foreign: bool) {
+        self.last_good.take_if(|good| *good == self.current);
+        self.known[self.current].is_foreign |= is_foreign;
+    }
+
     /// Notes that the current server is overloaded. If it is the second one in this round, the
     /// others of its priority are skipped, because trying them would only multiply the load.
     pub(crate) fn mark_overloaded(&mut self) {

@@ -51,7 +51,13 @@ impl Node {
     fn new(number: u8, nat: Nat, is_relayed: bool) -> Self {
         let id = |number| NodeId::from_bytes([number; 32]);
         let ip = IpAddr::from([10, 0, number, 1]);
-        let reach = Reach { private_only: false, loopback: false, local: ip, alternates: Vec::new() };
+        let reach = Reach {
+            has_private_source: false,
+            private_only: false,
+            loopback: false,
+            local: ip,
+            alternates: Vec::new(),
+        };
         let network = Network::new(vec![Interface { ip, prefix_len: 24 }], Some(4000), None);
         let mut allocations = Allocations { servers: vec![[20, 9, 0, 1].into()], ..Allocations::default() };
         if is_relayed {

@@ -220,7 +220,7 @@ fn under_rules_a_path_needs_a_permit_and_ends_with_it() {
     assert_eq!(a.agent.peer_permit(&b.id()), permit);
     a.join_with(|welcome| welcome.has_rules = true);
     assert!(a.messages().contains(&ClientMessage::WatchPermits { peers: vec![b.id()] }));
-    a.tell(ServerMessage::Permit { peer: b.id(), permit: Box::default() });
+    a.tell(ServerMessage::Permit { peer: b.id(), permit: Box::default(), lapsed: false });
     assert_eq!(a.paths().last(), Some(&None));
 }
 

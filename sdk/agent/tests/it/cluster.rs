@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::rig::{Rig, carry, config};
-use meetpoint_agent::{Ended, Event, Input, Output, Socket};
+use meetpoint_agent::{Event, Input, Output, Socket};
 use meetpoint_proto::wire::{ClientMessage, ServerMessage, StunAccess};
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork};
 
@@ -131,11 +131,11 @@ fn impossible_change_of_the_cluster_is_an_error() {
         rig.take();
         rig.sent.clear();
         become_(&mut rig, becomes, Some(Rig::stun_access()));
-        let ended = rig.log.iter().find_map(|output| match output {
-            Output::Ended(Ended::Rejected(refusal)) => Some(refusal.code),
+        let refused = rig.log.iter().find_map(|output| match output {
+            Output::Event(Event::Disconnected { refusal: Some(refusal), .. }) => Some(refusal.code),
             _ => None,
         });
-        assert_eq!(ended, Some(Code::ClusterTypeMismatch), "{kind} {becomes}");
+        assert_eq!(refused, Some(Code::ClusterTypeMismatch), "{kind} {becomes}");
         rig.advance(Duration::from_secs(60));
         assert!(rig.sent.is_empty());
     }

@@ -105,6 +105,17 @@ const RETRIED: &[Code] = &[
     Code::Unknown,
 ];
 
+/// The codes that only stop a node that has never joined.
+const PASSED_BY_JOINING: &[Code] = &[
+    Code::BadMessage,
+    Code::ClusterTypeMismatch,
+    Code::FrameTooLarge,
+    Code::NotHome,
+    Code::OutOfOrder,
+    Code::ProtocolVersion,
+    Code::PublicNodeInPrivateCluster,
+];
+
 #[test]
 fn refusals_table() {
     let codes = Code::ALL.iter().copied().chain([Code::Unknown]);
@@ -124,7 +135,9 @@ fn refusals_table() {
             };
             rig.tell(message);
             let log = rig.take();
-            if RETRIED.contains(&code) {
+            // The member has not been classified, so it has only passed the handshake.
+            let has_passed = joined && PASSED_BY_JOINING.contains(&code);
+            if RETRIED.contains(&code) || has_passed {
                 let (told, retry_in) = disconnected(&log).unwrap_or_else(|| panic!("{code}"));
                 assert_eq!(told, Some(code));
                 assert!(retry_in >= 7_000 * MS && retry_in <= 8_000 * MS, "{code} {retry_in:?}");

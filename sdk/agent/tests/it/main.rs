@@ -13,6 +13,7 @@ mod mapped;
 mod meet;
 mod membership;
 mod offers;
+mod outages;
 mod power;
 mod recovery;
 mod relay;

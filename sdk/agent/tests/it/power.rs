@@ -16,6 +16,7 @@ fn classify_and_idle(rig: &mut Rig) {
         evidence: Evidence::Proven,
         observed: None,
         relayed: false,
+        probation: false,
     });
     rig.advance(SECOND * 6);
     rig.tell(ServerMessage::Pong { seq: 1 });

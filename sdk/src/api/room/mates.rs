@@ -5,8 +5,10 @@
 
 use std::sync::{Arc, Weak};
 
+use meetpoint_proto::NodeId;
 use meetpoint_proto::name::is_same_name;
-use meetpoint_proto::{NatBehavior, NodeId};
+
+use crate::api::explain::Sighting;
 use parking_lot::Mutex;
 
 use super::roster::Roster;
@@ -31,18 +33,18 @@ impl RoomMates {
         })
     }
 
-    /// Records the NAT behavior of a node in each room that it is a member of.
-    pub(crate) fn set_behavior(&self, id: NodeId, behavior: NatBehavior) {
+    /// Records the network of a node in each room that it is a member of.
+    pub(crate) fn set_sighting(&self, id: NodeId, sighting: &Sighting) {
         for roster in self.rosters() {
             let mut roster = roster.lock();
             if roster.members.contains_key(&id) {
-                roster.behaviors.insert(id, behavior);
+                roster.sightings.insert(id, sighting.clone());
             }
         }
     }
 
-    pub(crate) fn behavior(&self, id: &NodeId) -> Option<NatBehavior> {
-        self.rosters().iter().find_map(|roster| roster.lock().behaviors.get(id).copied())
+    pub(crate) fn sighting(&self, id: &NodeId) -> Option<Sighting> {
+        self.rosters().iter().find_map(|roster| roster.lock().sightings.get(id).cloned())
     }
 
     pub(super) fn add(&self, roster: &Arc<Mutex<Roster>>) {

@@ -4,7 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use meetpoint_agent::RoomNews;
-use meetpoint_proto::{NatBehavior, NodeId, SortedMap, wire};
+use meetpoint_proto::{NodeId, SortedMap, wire};
+
+use crate::api::explain::Sighting;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -19,8 +21,8 @@ type Members = SortedMap<NodeId, RoomMember>;
 #[derive(Debug, Default)]
 pub(super) struct Roster {
     pub(super) members: Members,
-    /// The NAT behavior of members, learned from introductions.
-    pub(super) behaviors: SortedMap<NodeId, NatBehavior>,
+    /// The networks of members, learned from introductions.
+    pub(super) sightings: SortedMap<NodeId, Sighting>,
     pub(super) is_entered: bool,
     pub(super) error: Option<RoomError>,
     is_closed: bool,
@@ -80,7 +82,7 @@ impl Roster {
                 return Some(RoomEvent::Joined(member));
             }
             RoomNews::Left(id) => {
-                self.behaviors.remove(&id);
+                self.sightings.remove(&id);
                 return self.members.remove(&id).map(RoomEvent::Left);
             }
             RoomNews::StayEnded(_) => {}

@@ -40,6 +40,11 @@ impl Egress {
         Err(InvalidProxy)
     }
 
+    /// Returns `false`, because the browser chooses among a host's addresses.
+    pub(crate) fn prefer_private(&self) -> bool {
+        false
+    }
+
     pub(crate) fn proxy_to(&self, _host: &str) -> Option<Proxy> {
         None
     }

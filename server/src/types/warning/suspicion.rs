@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use meetpoint_broker::{StunHost, Suspicion, Symptom};
+use meetpoint_broker::{Suspicion, Symptom};
 
 pub(super) const fn code(suspicion: &Suspicion) -> &'static str {
     match suspicion.symptom {
@@ -13,11 +13,7 @@ pub(super) const fn code(suspicion: &Suspicion) -> &'static str {
 }
 
 pub(super) fn describe(f: &mut fmt::Formatter<'_>, suspicion: &Suspicion) -> fmt::Result {
-    let host = match &suspicion.host {
-        StunHost::Server(None) => "the server".to_owned(),
-        StunHost::Server(Some(ip)) => format!("the server at {ip}"),
-        StunHost::Seed(cluster, seed) => format!("seed {seed} of cluster {cluster}"),
-    };
+    let host = &suspicion.host;
 
     let (port, effect) = match suspicion.symptom {
         Symptom::SourceRewritten(ip) => {

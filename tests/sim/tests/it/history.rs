@@ -14,7 +14,9 @@ const ALL_HISTORIES: u64 = 1_000;
 const FLAWED_HISTORIES: u64 = 150;
 
 /// Each of these outcomes must occur in some history, or the histories cover too little.
-const OUTCOMES: [&str; 14] = [
+const OUTCOMES: [&str; 16] = [
+    "retrying",
+    "returned",
     "Loopback observed",
     "Private observed",
     "PublicUndefined observed",

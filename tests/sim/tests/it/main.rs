@@ -13,6 +13,7 @@ mod power;
 mod relay;
 mod rendezvous;
 mod replay_attacks;
+mod upgrades;
 mod verdicts;
 
 /// Returns how many seeds a randomized test plays, given the number for a complete run.

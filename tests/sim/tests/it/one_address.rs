@@ -42,7 +42,7 @@ fn start(world: &mut World, kind: MiddleboxKind, declared: Option<NetworkType>) 
     let ip = if kind.mapping == Mapping::None { [20, 0, 10 + number, 7] } else { [10, number, 1, 2] };
 
     let key = SigningKey::from_bytes(&[number + 1; 32]);
-    world.add_node_as(site, ip.into(), 24, key, Claims { declared, node_addr: None })
+    world.add_node_as(site, ip.into(), 24, key, Claims { declared, ..Claims::default() })
 }
 
 /// Starts a node, and gives it time to measure its NAT.
@@ -200,7 +200,7 @@ fn public_cluster_keeps_nodes_until_a_witness_can_test_them() {
     start(&mut world, OPEN, Some(NetworkType::Public));
     run(&mut world, 70);
     assert_eq!(world.nodes[open].class, Some((NetworkClass::PublicReachable, Evidence::Proven)));
-    assert!(world.nodes[firewalled].over.is_some());
+    assert_eq!(world.nodes[firewalled].reported.refusal, Some(meetpoint_proto::Code::Unreachable));
 }
 
 #[test]

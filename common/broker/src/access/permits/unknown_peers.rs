@@ -10,7 +10,7 @@ use meetpoint_proto::NodeId;
 
 use crate::Broker;
 use crate::api::{ConnId, Output};
-use crate::state::{GRACE, PeerExpiry, Timer};
+use crate::state::{Denial, GRACE, PeerExpiry, Timer};
 
 /// How long a peer has to rejoin before it is looked up. A failed lookup is retried as often.
 const LOOKUP_DELAY: Duration = Duration::from_secs(5);
@@ -56,7 +56,7 @@ impl Broker {
         self.timers.set(Timer::UnknownPeers(conn), deadlines.into_iter().min());
 
         for peer in expired {
-            self.deny(now, conn, peer);
+            self.deny(now, conn, peer, Denial::Lapsed);
         }
     }
 

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::wire::{MAX_HOST_CANDIDATES, MAX_MAPPED_CANDIDATES};
-use meetpoint_proto::{NatBehavior, SeedName};
+use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior, SeedName};
 
 use crate::state::Rewrite;
 
@@ -23,7 +23,10 @@ pub(crate) struct Addresses {
     /// The addresses that a router has mapped, as the node reports them.
     mapped: Vec<TestedAddr>,
     hosts: Box<[SocketAddr]>,
-    has_ipv6: bool,
+    /// The public IP addresses that the node has reported as its own, including unobserved ones.
+    own_public: Box<[IpAddr]>,
+    /// Whether the node has reported a NAT between itself and the server's private network.
+    has_local_nat: bool,
     behavior: Option<NatBehavior>,
     observing_seed: Option<Box<SeedName>>,
     rewrite: Option<Box<Rewrite>>,
@@ -155,14 +158,30 @@ impl Addresses {
         &self.hosts
     }
 
+    pub(crate) fn has_local_nat(&self) -> bool {
+        self.has_local_nat
+    }
+
+    /// Records that a NAT on the private network, and not a proxy, changes the node's address.
+    pub(crate) fn note_local_nat(&mut self) {
+        self.has_local_nat = true;
+        self.rewrite.take_if(|rewrite| rewrite.seed.is_none() && !addr::is_public(rewrite.proxy));
+    }
+
+    /// Returns whether the node has reported any address of its own.
+    pub(crate) fn has_own(&self) -> bool {
+        !self.hosts.is_empty() || !self.own_public.is_empty()
+    }
+
     /// Returns whether the node has reported a public IPv6 address, even if it was not observed.
     pub(crate) fn has_ipv6(&self) -> bool {
-        self.has_ipv6
+        self.own_public.iter().any(IpAddr::is_ipv6)
     }
 
     /// Replaces the node's own addresses. A public one is dropped unless its IP was observed.
     pub(crate) fn set_hosts(&mut self, hosts: Vec<SocketAddr>) {
-        self.has_ipv6 = hosts.iter().any(|host| host.is_ipv6() && addr::is_public(host.ip()));
+        let public = hosts.iter().map(|host| host.ip().to_canonical()).filter(|ip| addr::is_public(*ip));
+        self.own_public = public.take(MAX_HOST_CANDIDATES).collect();
 
         let is_valid = |addr: &SocketAddr| {
             addr.port() != 0
@@ -206,6 +225,16 @@ impl Addresses {
         self.first_with(TestResult::Passed).is_some()
     }
 
+    /// Returns a proven address, or else one that only a firewall can make unreachable: a mapped
+    /// address, or a public address of the node itself.
+    pub(crate) fn likely_reachable(&self) -> Option<SocketAddr> {
+        let is_own = |addr: &SocketAddr| addr::is_public(addr.ip()) && self.own_public.contains(&addr.ip());
+
+        self.first_with(TestResult::Passed)
+            .or_else(|| self.mapped().next())
+            .or_else(|| self.observed().find(is_own))
+    }
+
     /// Returns whether `addr` is a current address that is not yet proven to be reachable.
     pub(crate) fn is_unproven(&self, addr: SocketAddr) -> bool {
         let mut all = self.observed.iter().chain(&self.mapped);
@@ -229,8 +258,34 @@ impl Addresses {
     }
 
     /// Returns the NAT behavior that the node has reported.
-    pub(crate) fn behavior(&self) -> Option<NatBehavior> {
+    pub(crate) fn reported_behavior(&self) -> Option<NatBehavior> {
         self.behavior
+    }
+
+    /// Returns the NAT behavior that introductions rely on.
+    ///
+    /// A node cannot measure a NAT that it shares with the server. That NAT is assumed to be the
+    /// most demanding kind that still preserves ports, which is what a Docker host is.
+    pub(crate) fn behavior(&self) -> Option<NatBehavior> {
+        let is_presumed =
+            self.observations[0] == Observation::Presumed && self.observed().any(|addr| addr.is_ipv4());
+        let is_conclusive =
+            |nat: NatBehavior| nat.udp_blocked || nat.mapping.is_some_and(Mapping::is_symmetric);
+        if !is_presumed || self.behavior.is_some_and(is_conclusive) {
+            return self.behavior;
+        }
+
+        Some(NatBehavior {
+            filtering: Some(Filtering::AddressAndPortDependent),
+            allocator: Some(Allocator::Preserving),
+            early_inbound: Some(true),
+            ..NatBehavior::default()
+        })
+    }
+
+    /// Returns whether the node has reported that it gets no STUN responses.
+    pub(crate) fn is_udp_blocked(&self) -> bool {
+        self.behavior.is_some_and(|behavior| behavior.udp_blocked)
     }
 
     /// Stores the reported NAT behavior and returns the previous report.
@@ -250,7 +305,7 @@ impl Addresses {
     /// If early inbound packets disturb this member's NAT, the peer only sends to it after its own
     /// address has been observed.
     pub(crate) fn accepts_claims(&self) -> bool {
-        self.behavior.is_none_or(|behavior| behavior.early_inbound != Some(true))
+        self.behavior().is_none_or(|behavior| behavior.early_inbound != Some(true))
     }
 
     /// Returns the seed that last observed a public IPv4 address, or `None` if the server did.

@@ -47,6 +47,18 @@ pub(crate) struct DialBack {
     pub(crate) to: SocketAddr,
     /// Whether its loss would show that the address is unreachable.
     pub(crate) is_conclusive: bool,
+    /// Whether it has arrived from an address that the member had contacted, which proves nothing.
+    pub(crate) has_arrived: bool,
+    pub(crate) occasion: Occasion,
+}
+
+/// Why an address is tested.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// The address is new, or there is a reason to doubt its last result.
+    Change,
+    /// The last test was long ago.
+    Routine,
 }
 
 /// When a member's probation period starts.
@@ -184,10 +196,23 @@ impl Classification {
 
     /// Records that the loss of this dial-back must not count against the member.
     pub(crate) fn mark_inconclusive(&mut self, nonce: DialBackNonce) {
-        if let Stage::Testing(_, dial_back) = &mut self.stage
-            && dial_back.nonce == nonce
-        {
+        if let Some(dial_back) = self.dial_back_mut(nonce) {
             dial_back.is_conclusive = false;
+        }
+    }
+
+    /// Records that this dial-back has arrived from an address that the member had contacted.
+    pub(crate) fn note_inconclusive_arrival(&mut self, nonce: DialBackNonce) {
+        if let Some(dial_back) = self.dial_back_mut(nonce) {
+            dial_back.is_conclusive = false;
+            dial_back.has_arrived = true;
+        }
+    }
+
+    fn dial_back_mut(&mut self, nonce: DialBackNonce) -> Option<&mut DialBack> {
+        match &mut self.stage {
+            Stage::Testing(_, dial_back) if dial_back.nonce == nonce => Some(dial_back),
+            _ => None,
         }
     }
 

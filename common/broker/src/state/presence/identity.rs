@@ -21,6 +21,7 @@ pub(crate) struct Identity {
     local_ip: IpAddr,
     page_ip: Option<IpAddr>,
     is_inside: bool,
+    has_private_source: bool,
 }
 
 /// The information that a node reports about its own network, as input for the admission table.
@@ -45,6 +46,7 @@ impl Identity {
             local_ip: hello.local_ip,
             page_ip: hello.page.then_some(source),
             is_inside: is_inside(hello.local_ip, source),
+            has_private_source: !addr::is_public(source),
         }
     }
 
@@ -60,6 +62,7 @@ impl Identity {
             local_ip: record.local_ip,
             page_ip: if record.page { source } else { None },
             is_inside: source.is_some_and(|source| is_inside(record.local_ip, source)),
+            has_private_source: source.is_some_and(|source| !addr::is_public(source)),
         }
     }
 
@@ -75,6 +78,7 @@ impl Identity {
             local_ip: source,
             page_ip: None,
             is_inside: false,
+            has_private_source: false,
         }
     }
 
@@ -149,6 +153,11 @@ impl Identity {
     /// connected from its own private address.
     pub(crate) fn is_inside(&self) -> bool {
         self.is_inside
+    }
+
+    /// Returns whether a private cluster would admit the node, although a NAT may be in between.
+    pub(crate) fn has_private_source(&self) -> bool {
+        self.has_private_source
     }
 }
 

@@ -2,12 +2,14 @@
 
 pub(crate) mod list;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use axum::Json;
 use axum::extract::State;
 use meetpoint_broker::{Broker, PairAttempt, PresenceView, RefusedView, Suspicion, Symptom};
+use meetpoint_proto::Evidence::Declared;
+use meetpoint_proto::addr;
 use meetpoint_proto::explain::{self, Attempt, BlackHole, Evidence, Outcome, Party, RateLimited};
 use meetpoint_proto::wire::{CandidateKind, TicketOutcome};
 use meetpoint_proto::{ClusterName, Filtering, Mapping, NatBehavior, NetworkClass, NodeId, NodeName};
@@ -108,6 +110,8 @@ struct PairState {
     suspicions: Vec<Suspicion>,
     /// For each node, whether those problems invalidate what was measured about its network.
     is_misjudged: [bool; 2],
+    /// For each node, the STUN ports that do not respond to it.
+    silent_ports: [Option<String>; 2],
 }
 
 impl PairState {
@@ -193,7 +197,9 @@ fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Opti
         })
     });
 
-    PairState { present, refused, attempts, black_hole, rate_limited, suspicions, is_misjudged }
+    let silent_ports = [0, 1].map(|at| broker.silent_ports(cluster, &id(at)?));
+
+    PairState { present, refused, attempts, black_hole, rate_limited, suspicions, is_misjudged, silent_ports }
 }
 
 impl PairNode {
@@ -236,10 +242,20 @@ impl PairView {
         let introductions: Vec<PairIntroduction> = known.attempts.iter().map(PairIntroduction::new).collect();
         let attempts: Vec<Attempt> = known.attempts.iter().map(attempt).collect();
         let measured = |at: usize| if known.is_misjudged[at] { None } else { known.present[at].as_ref() };
+        let ips: [Vec<IpAddr>; 2] = [0, 1].map(|at| {
+            let observed = measured(at).into_iter().flat_map(|presence| &presence.observed);
+            observed.map(SocketAddr::ip).filter(|ip| addr::is_public(*ip)).collect()
+        });
         let party = |at: usize| Party {
             name: &nodes[at].name,
             present: nodes[at].present,
             class: measured(at).and_then(|presence| presence.class).map(|(class, _)| class),
+            declared: measured(at)
+                .and_then(|presence| presence.class)
+                .map(|(_, evidence)| evidence == Declared),
+            ips: &ips[at],
+            relay_only: known.present[at].as_ref().is_some_and(|presence| presence.is_relay_only),
+            silent_port: known.silent_ports[at].as_deref(),
             behavior: measured(at).and_then(|presence| presence.behavior),
             polls: known.present[at].as_ref().is_some_and(|presence| presence.polls),
             page: known.present[at].as_ref().is_some_and(|presence| presence.is_page),
