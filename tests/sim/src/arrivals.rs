@@ -26,24 +26,13 @@ impl World {
             Arrival::PeerEvent(peer_event) => self.peer_event(peer_event),
             // The server is dead.
             Arrival::AtServer { .. } | Arrival::ToServer { .. } if self.introducers.is_server_dead => {}
-            Arrival::AtServer { .. } if self.is_stun_blocked => {}
             Arrival::AtServerFromLan { listener, from, local, payload } => {
                 self.addressed_on_lan = Some(local);
                 self.arrive(Arrival::AtServer { listener, from, payload });
                 self.addressed_on_lan = None;
             }
             Arrival::AtServer { listener, from, payload } => {
-                self.tap.iter_mut().for_each(|tap| tap.push((None, from, payload.clone())));
-                self.note(1, from, &payload);
-                let listener = ListenerId(listener);
-                let input = meetpoint_turn::Input::Datagram {
-                    listener,
-                    local: None,
-                    source: from,
-                    payload: &payload,
-                };
-                self.stun.handle(at, input);
-                self.drain_stun();
+                self.at_server(ListenerId(listener), from, &payload)
             }
             Arrival::ControlAccepted { conn, source } => {
                 self.broker.handle(at, meetpoint_broker::Input::Opened { conn, source });
@@ -148,5 +137,18 @@ impl World {
             return;
         }
         self.input(index, Input::Datagram { socket, source: from, payload });
+    }
+
+    fn at_server(&mut self, listener: ListenerId, source: SocketAddr, payload: &[u8]) {
+        if self.is_stun_blocked {
+            return;
+        }
+
+        self.tap.iter_mut().for_each(|tap| tap.push((None, source, payload.to_vec())));
+        self.note(1, source, payload);
+
+        let input = meetpoint_turn::Input::Datagram { listener, local: None, source, payload };
+        self.stun.handle(self.start + self.now, input);
+        self.drain_stun();
     }
 }

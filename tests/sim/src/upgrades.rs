@@ -139,12 +139,8 @@ impl UpgradeHistory {
 
         match self.rng.below(12) {
             0..=2 if !self.is_public() => self.set_network(EffectiveNetwork::Public, "a seed is registered"),
-            0 => self.set_network(EffectiveNetwork::Private, "the seed is deleted"),
-            1 => {
-                self.set_network(EffectiveNetwork::Private, "the server restarts without its public address");
-                self.world.restart_server();
-            }
-            ..=4 => self.start_node(),
+            0..=2 if self.rng.chance(500) => self.become_private(),
+            0..=4 => self.start_node(),
             5 | 6 => {
                 self.note("the server restarts");
                 self.world.restart_server();
@@ -171,6 +167,15 @@ impl UpgradeHistory {
         }
 
         self.note_risks();
+    }
+
+    fn become_private(&mut self) {
+        if self.rng.chance(500) {
+            self.set_network(EffectiveNetwork::Private, "the seed is deleted");
+        } else {
+            self.set_network(EffectiveNetwork::Private, "the server restarts without its public address");
+            self.world.restart_server();
+        }
     }
 
     fn heal(&mut self) {

@@ -31,7 +31,7 @@ fn reject(rig: &mut Rig, code: Code) -> Result<Duration, Ended> {
         Output::Ended(ended) => Some(Err(ended)),
         _ => None,
     });
-    outcome.unwrap()
+    outcome.expect("a rejection has an outcome")
 }
 
 #[test]
