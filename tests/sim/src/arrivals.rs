@@ -32,7 +32,7 @@ impl World {
                 self.addressed_on_lan = None;
             }
             Arrival::AtServer { listener, from, payload } => {
-                self.at_server(ListenerId(listener), from, &payload)
+                self.at_server(ListenerId(listener), from, &payload);
             }
             Arrival::ControlAccepted { conn, source } => {
                 self.broker.handle(at, meetpoint_broker::Input::Opened { conn, source });
