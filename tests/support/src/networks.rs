@@ -36,6 +36,14 @@ impl Site {
         }
     }
 
+    /// Like [`Self::new`], but [`Self::host`] is a container on the machine, with no published port.
+    pub fn with_container(lab: &mut Lab) -> Self {
+        let site = Self::new(lab);
+        let host = lab.container_on(&site.host, None).expect("a container");
+
+        Self { host, ..site }
+    }
+
     /// Adds rules to the router's table `office`, for what it forwards.
     pub fn filter(&self, rules: &str) {
         let table =

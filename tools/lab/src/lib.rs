@@ -5,7 +5,8 @@
 //! [`Lab::add_second_address`]), and any number of [`Gateway`]s, each with a LAN of its own behind
 //! an nftables rule set that makes the kernel behave like one [`NatKind`]. The addresses look
 //! public on purpose: software that treats reserved ranges correctly must treat these as the
-//! internet. There is no uplink, so nothing leaves the machine.
+//! internet. There is no uplink, so nothing leaves the machine. Any host can also run a container
+//! (see [`Lab::container_on`]).
 //!
 //! A gateway's behaviour is measured, not assumed. [`probe::measure`] finds out with plain UDP sockets what a gateway really
 //! does, and [`punch::attempt`] finds out which pairs can really meet; both share no code with the product they judge.
@@ -16,6 +17,7 @@
 //! Between the public addresses of two sites lies one hop: a packet with no time to live left for it does not arrive. The lab
 //! does not emulate latency or loss, and knows nothing of Meetpoint: it runs any program.
 
+mod container;
 mod host;
 mod ipv6;
 #[cfg_attr(target_os = "linux", path = "kernel/linux.rs")]
@@ -36,6 +38,7 @@ use std::fmt::Display;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+pub use container::{CONTAINER_ADDR, CONTAINER_GATEWAY, PublishedPort};
 pub use host::Host;
 pub use ipv6::SERVER_ADDRS_V6;
 pub use nat::NatKind;

@@ -229,7 +229,7 @@ struct Recipe {
 
 /// Real sites have routers between them, and the lab's public network has none. This rule drops a packet that would have expired
 /// at such a router, before the receiving kernel's connection tracking sees it.
-const DROP_EXPIRING_TTL: &str = r#"iifname "wan" ip ttl 1 drop"#;
+pub(super) const DROP_EXPIRING_TTL: &str = r#"iifname "wan" ip ttl 1 drop"#;
 
 const OUTGOING_UDP: &str = r#"oifname "wan" meta l4proto udp"#;
 
