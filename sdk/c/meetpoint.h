@@ -73,7 +73,8 @@ typedef enum meetpoint_status {
     MEETPOINT_HANDSHAKE = 6,
     /* The peer does not accept this protocol. */
     MEETPOINT_PROTOCOL_NOT_ACCEPTED = 7,
-    /* This node has left the cluster or was rejected. Start a new node. */
+    /* The node has shut down, or the listener or room is closed. If you did not cause this, the
+     * error's text contains the reason, and so does its code if the server rejected the node. */
     MEETPOINT_NODE_ENDED = 8,
     /* The connection has closed. Open a new one. */
     MEETPOINT_CONNECTION = 9,
@@ -122,10 +123,13 @@ typedef enum meetpoint_close_reason {
     /* Unread data used up the receive budget of one side. */
     MEETPOINT_REASON_OVER_BUDGET = 15,
     /* This node verifies its peers, and the peer's pass has expired. */
-    MEETPOINT_REASON_PEER_PASS_EXPIRED = 16
+    MEETPOINT_REASON_PEER_PASS_EXPIRED = 16,
+    /* The pass of either node has expired, or a node under access rules was offline too long. */
+    MEETPOINT_REASON_ACCESS_EXPIRED = 17
 } meetpoint_close_reason;
 
 typedef struct meetpoint_node meetpoint_node;
+typedef struct meetpoint_state meetpoint_state;
 typedef struct meetpoint_listener meetpoint_listener;
 typedef struct meetpoint_stream meetpoint_stream;
 typedef struct meetpoint_connection meetpoint_connection;
@@ -295,7 +299,8 @@ meetpoint_status meetpoint_node_leave(const meetpoint_node *node);
 meetpoint_status meetpoint_node_check_delivery(const meetpoint_node *node);
 
 /* Returns a snapshot of the online peers that this node can see. Only their IDs and names are
- * set. Read the list with meetpoint_members_get(). */
+ * set. Read the list with meetpoint_members_get(). The list is kept while the node is disconnected
+ * from the server, and every change has an event. */
 meetpoint_status meetpoint_node_peers(const meetpoint_node *node, meetpoint_members **peers);
 
 /* Describes how this node reaches a peer, or why it cannot. The text has several lines, and is
@@ -317,6 +322,33 @@ meetpoint_status meetpoint_node_limits_reached(const meetpoint_node *node, size_
  * server. Like meetpoint_node_leave(), this blocks while connections send their remaining data.
  * If listeners or `meetpoint_stream` handles still exist, this happens when the last is freed. */
 void meetpoint_node_free(meetpoint_node *node);
+
+/* ---- Node state ---- */
+
+/* Returns a snapshot of the node's state. */
+meetpoint_status meetpoint_node_state(const meetpoint_node *node, meetpoint_state **state);
+
+/* The first call on a handle returns the current state, and each later one blocks until it changes.
+ * A slow caller may skip states. Returns MEETPOINT_NODE_ENDED after the state "ended". */
+meetpoint_status meetpoint_node_next_state(const meetpoint_node *node, meetpoint_state **state);
+
+/* Blocks until peers on the internet can connect to this node. Returns MEETPOINT_NODE_ENDED if the
+ * node shuts down first. */
+meetpoint_status meetpoint_node_wait_until_upgraded(const meetpoint_node *node);
+
+/* Returns a field of a state, or NULL if the value is not set or `state` is NULL:
+ *
+ *     server          "connected", "disconnected", or "ended" after a shutdown
+ *     reason          why the node is disconnected or has shut down
+ *     network         "PRIVATE" or "PUBLIC", depending on how the cluster currently operates
+ *     reachability    "private_only", "hole_punching", "relay_only" or "public"
+ *     public_address  IP:PORT
+ *     nat.NAME        a measured property of the NAT, such as nat.mapping or nat.filtering
+ *     is_upgraded     "true" if peers on the internet can connect to the node, or "false"
+ *
+ * While the node is disconnected, the network, reachability and NAT keep their last values. */
+const char *meetpoint_state_field(const meetpoint_state *state, const char *name);
+void meetpoint_state_free(meetpoint_state *state);
 
 /* ---- TCP-like streams ---- */
 
@@ -491,10 +523,13 @@ void meetpoint_missed_free(meetpoint_missed *missed);
 /* ---- Events ---- */
 
 /* Subscribes to a node's events. Each subscription is independent, and starts with events that
- * describe the current state. These are the main kinds and their fields:
+ * describe the current state, including the final event if the node has shut down. These are the
+ * main kinds and their fields:
  *
  *     Joined          id, cluster, server, again
  *     Classified      class, reachability, public_address, relayed
+ *     ClusterChanged  effective
+ *     Behavior        nat.mapping, nat.filtering
  *     PeerJoined      peer.id, peer.name, peer.class, peer.relayed
  *     PeerLeft        id
  *     PeerRemoved     id
@@ -505,6 +540,7 @@ void meetpoint_missed_free(meetpoint_missed *missed);
  *     Left
  *     Missed          count (of the events that were dropped because more than 256 were unread)
  *
+ * A node that fails a check that it has passed before reports "Disconnected" and keeps trying.
  * Ignore any kind that you do not know. */
 meetpoint_status meetpoint_node_events(const meetpoint_node *node, meetpoint_events **events);
 

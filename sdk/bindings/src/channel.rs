@@ -12,7 +12,7 @@ use crate::room::Room;
 #[derive(Debug, Clone)]
 pub struct Channel {
     pub(crate) inner: meetpoint::messages::Channel,
-    pub(crate) _room: Arc<Room>,
+    pub(crate) room: Arc<Room>,
 }
 
 impl Channel {
@@ -28,7 +28,7 @@ impl Channel {
         to: Option<&str>,
         data: &Payload,
     ) -> Result<impl Future<Output = ()> + Send + use<>, Failure> {
-        Ok(self.inner.enqueue(to.map(PeerRef::from).as_ref(), data)?)
+        self.inner.enqueue(to.map(PeerRef::from).as_ref(), data).map_err(|error| self.room.explain(error))
     }
 
     /// Waits for the next message. This is cancel safe.
@@ -36,7 +36,7 @@ impl Channel {
     /// # Errors
     /// As [`Room::next`].
     pub async fn recv(&self) -> Result<Message, Failure> {
-        Ok(self.inner.recv().await?)
+        self.inner.recv().await.map_err(|error| self.room.explain(error))
     }
 
     /// See [`meetpoint::messages::Channel::missed`].

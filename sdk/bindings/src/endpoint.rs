@@ -10,6 +10,7 @@ use meetpoint_io::time::timeout;
 
 use crate::backlog::Backlog;
 use crate::byte_stream::ByteStream;
+use crate::ending::Ending;
 use crate::exit::{self, Owner};
 use crate::failure::{Failure, Kind};
 use crate::listener::Listener;
@@ -21,6 +22,8 @@ use crate::settings;
 pub struct Endpoint {
     /// The node.
     pub node: Arc<Node>,
+    /// Reports why the node has shut down.
+    pub ending: Ending,
     protocol: Option<Arc<SharedProtocol>>,
     protocols: Arc<Protocols>,
     pub(crate) backlog: Backlog,
@@ -32,6 +35,7 @@ impl Endpoint {
     #[must_use]
     pub fn new(node: Node) -> Self {
         Self {
+            ending: Ending::new(&node),
             node: Arc::new(node),
             protocol: None,
             protocols: Arc::default(),
@@ -74,20 +78,32 @@ impl Endpoint {
     /// # Errors
     /// As [`Node::connect`].
     pub async fn connect(&self, peer: &str, wait: bool) -> Result<Connection, Failure> {
-        Ok(match (&self.protocol, wait) {
+        let connected = match (&self.protocol, wait) {
             (None, false) => self.node.connect(peer).await,
             (None, true) => self.node.connect_when_present(peer).await,
             (Some(protocol), false) => protocol.connect(peer).await,
             (Some(protocol), true) => protocol.connect_when_present(peer).await,
-        }?)
+        };
+        connected.map_err(|error| self.ending.explain(error.into()))
     }
 
-    /// The next connection of a peer; `None` once the node has ended. Cancelling loses nothing.
-    pub async fn accept(&self) -> Option<Connection> {
-        match &self.protocol {
+    /// Waits for the next connection, or returns `None` once the program has shut the node down.
+    /// This is cancel safe.
+    ///
+    /// # Errors
+    /// As [`Ending::check`].
+    pub async fn accept(&self) -> Result<Option<Connection>, Failure> {
+        let accepted = match &self.protocol {
             None => self.node.accept().await,
             Some(protocol) => protocol.accept().await,
+        };
+
+        if accepted.is_none() {
+            // If the accepting task has panicked, the node has yet to report that.
+            self.node.ended().await;
+            self.ending.check()?;
         }
+        Ok(accepted)
     }
 
     /// Opens a stream to a service. If `wait` is set, first waits for the peer to come online.
@@ -100,7 +116,9 @@ impl Endpoint {
         } else {
             self.node.dial(peer, service).await
         };
-        Ok(ByteStream::new(dialed.map_err(Failure::of_service)?, self))
+
+        let stream = dialed.map_err(|error| self.ending.explain(Failure::of_service(error)))?;
+        Ok(ByteStream::new(stream, self))
     }
 
     /// Starts accepting streams for a service.

@@ -59,6 +59,9 @@ pub struct Failure {
     pub close_reason: Option<CloseReason>,
     /// Whether trying again later, on a new connection if necessary, may succeed.
     pub is_transient: bool,
+    /// Whether the node has shut down although the program did not request it. A serving loop must
+    /// report such an error instead of stopping quietly.
+    pub is_unexpected: bool,
     /// The equivalent socket error, for errors of `dial`, `listen` and their streams.
     pub io_kind: Option<io::ErrorKind>,
 }
@@ -73,7 +76,20 @@ impl Failure {
             text: text.to_string(),
             close_reason: None,
             is_transient: kind == Kind::Timeout,
+            is_unexpected: false,
             io_kind: None,
+        }
+    }
+
+    /// The error for a shutdown that the program did not request. `refusal` is the server's reason,
+    /// if it has rejected the node.
+    pub fn unexpected_end(text: impl Display, refusal: Option<&Refusal>) -> Self {
+        Self {
+            code: refusal.map(|refusal| refusal.code),
+            detail: refusal.and_then(|refusal| refusal.detail.as_deref()).map(Box::from),
+            close_reason: Some(if refusal.is_some() { CloseReason::Removed } else { CloseReason::NodeEnded }),
+            is_unexpected: true,
+            ..Self::new(Kind::NodeEnded, text)
         }
     }
 

@@ -9,6 +9,7 @@ use meetpoint::Stream;
 use tokio_util::sync::{CancellationToken, ReusableBoxFuture};
 
 use crate::byte_stream::ByteStream;
+use crate::ending::Ending;
 use crate::endpoint::Endpoint;
 use crate::failure::Failure;
 
@@ -20,6 +21,7 @@ pub struct Listener {
     /// it.
     turn: tokio::sync::Mutex<()>,
     closed: CancellationToken,
+    ending: Ending,
 }
 
 #[derive(Debug)]
@@ -31,11 +33,12 @@ struct Open {
 
 impl Listener {
     pub(crate) fn new(listener: meetpoint::Listener, endpoint: &Endpoint) -> Self {
-        let next = ReusableBoxFuture::new(next_stream(listener));
+        let next = ReusableBoxFuture::new(next_stream(listener, endpoint.node.ended()));
         Self {
             open: Mutex::new(Some(Open { next, endpoint: endpoint.without_protocol() })),
             turn: tokio::sync::Mutex::new(()),
             closed: CancellationToken::new(),
+            ending: endpoint.ending.clone(),
         }
     }
 
@@ -43,13 +46,16 @@ impl Listener {
     ///
     /// # Errors
     /// [`Kind::NodeEnded`](crate::Kind::NodeEnded) if the listener is closed or the node has shut
-    /// down.
+    /// down. It is [unexpected](Failure::is_unexpected) unless the program has caused that.
     pub async fn accept(&self) -> Result<ByteStream, Failure> {
         let _turn = self.turn.lock().await;
         let accepted = self.closed.run_until_cancelled(poll_fn(|cx| self.poll_accept(cx))).await;
 
-        let closed = || io::Error::new(io::ErrorKind::NotConnected, "the listener is closed");
-        accepted.unwrap_or_else(|| Err(closed())).map_err(Failure::of_service)
+        let Some(accepted) = accepted else {
+            let closed = io::Error::new(io::ErrorKind::NotConnected, "the listener is closed");
+            return Err(Failure::of_service(closed));
+        };
+        accepted.map_err(|error| self.ending.explain(Failure::of_service(error)))
     }
 
     /// Stops the service and releases its name. Streams that have been accepted stay open.
@@ -66,7 +72,7 @@ impl Listener {
         let Some(Open { next, endpoint }) = &mut *open else { return Poll::Pending };
 
         let (stream, listener) = ready!(next.poll(cx));
-        next.set(next_stream(listener));
+        next.set(next_stream(listener, endpoint.node.ended()));
 
         Poll::Ready(stream.map(|stream| ByteStream::new(stream, endpoint)))
     }
@@ -76,7 +82,15 @@ impl Listener {
     }
 }
 
-async fn next_stream(listener: meetpoint::Listener) -> (io::Result<Stream>, meetpoint::Listener) {
+async fn next_stream(
+    listener: meetpoint::Listener,
+    node_ended: impl Future<Output = ()>,
+) -> (io::Result<Stream>, meetpoint::Listener) {
     let stream = listener.accept().await.map(|(stream, _)| stream);
+    if stream.is_err() {
+        // If the accepting task has panicked, the node has yet to report that.
+        node_ended.await;
+    }
+
     (stream, listener)
 }

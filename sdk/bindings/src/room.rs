@@ -10,6 +10,7 @@ use meetpoint::{RoomError, RoomEvent, RoomMember};
 use tokio_util::sync::CancellationToken;
 
 use crate::channel::Channel;
+use crate::ending::Ending;
 use crate::failure::{Failure, Kind};
 
 type Subscription = Arc<tokio::sync::Mutex<meetpoint::RoomEvents>>;
@@ -19,6 +20,7 @@ type Subscription = Arc<tokio::sync::Mutex<meetpoint::RoomEvents>>;
 pub struct Room {
     entered: Mutex<Option<Entered>>,
     left: CancellationToken,
+    ending: Ending,
 }
 
 #[derive(Debug)]
@@ -35,9 +37,9 @@ struct Entered {
 impl Room {
     /// Wraps a room of the SDK.
     #[must_use]
-    pub fn new(room: meetpoint::Room) -> Self {
+    pub fn new(room: meetpoint::Room, ending: Ending) -> Self {
         let entered = Entered { shared: subscribe(&room), room, is_in_loop: false, calls: None };
-        Self { entered: Mutex::new(Some(entered)), left: CancellationToken::new() }
+        Self { entered: Mutex::new(Some(entered)), left: CancellationToken::new(), ending }
     }
 
     /// The other members at present.
@@ -55,7 +57,7 @@ impl Room {
         let room = &entered.as_ref().ok_or_else(has_left)?.room;
 
         let inner = if is_reliable { room.channel(name) } else { room.unreliable_channel(name) }?;
-        Ok(Channel { inner, _room: Arc::clone(self) })
+        Ok(Channel { inner, room: Arc::clone(self) })
     }
 
     /// Starts a loop over the events. Drop the result when the loop exits.
@@ -79,7 +81,8 @@ impl Room {
     ///
     /// # Errors
     /// [`Kind::Refused`] if the node may not stay, or [`Kind::NodeEnded`] if it has left the room
-    /// or has shut down.
+    /// or has shut down. It is [unexpected](Failure::is_unexpected) unless the program has caused
+    /// that.
     pub async fn next(&self) -> Result<(bool, RoomMember), Failure> {
         self.next_from(self.subscription_for_calls()).await
     }
@@ -97,6 +100,11 @@ impl Room {
     pub fn leave(&self) {
         self.left.cancel();
         *self.entered() = None;
+    }
+
+    /// Adds the reason for the node's shutdown to an error, unless the program has left the room.
+    pub(crate) fn explain(&self, error: impl Into<Failure>) -> Failure {
+        if self.left.is_cancelled() { error.into() } else { self.ending.explain(error.into()) }
     }
 
     fn subscription_for_calls(&self) -> Option<Subscription> {
@@ -125,7 +133,7 @@ impl Room {
         tokio::select! {
             biased;
             () = self.left.cancelled() => Err(has_left()),
-            outcome = read => Ok(outcome?),
+            outcome = read => outcome.map_err(|error| self.explain(error)),
         }
     }
 

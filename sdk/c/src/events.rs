@@ -1,16 +1,15 @@
 //! The C API for subscriptions to the events of a node or a room.
 
-use std::collections::BTreeMap;
 use std::ffi::{CString, c_char};
 use std::sync::Arc;
 
 use meetpoint_bindings::{Failure, RoomEvents, events};
-use serde_json::Value;
 use tokio::sync::Mutex;
 
 use crate::call::{enter, free};
 use crate::error::{Status, c_text};
 use crate::ffi::{Out, Text, given, handle, text_or_null};
+use crate::fields::Fields;
 use crate::member::Member;
 use crate::node::{Node, has_shut_down};
 use crate::pollable::{Pending, Pollable};
@@ -30,7 +29,7 @@ enum Source {
 /// `meetpoint_event`
 struct Event {
     kind: CString,
-    fields: BTreeMap<String, CString>,
+    fields: Fields,
     member: Option<Member>,
 }
 
@@ -57,7 +56,7 @@ impl Source {
 
 impl Event {
     fn new(kind: &str, member: Option<Member>) -> Self {
-        Self { kind: c_text(kind), fields: BTreeMap::new(), member }
+        Self { kind: c_text(kind), fields: Fields::default(), member }
     }
 
     fn of_node(event: sdk::Event) -> Self {
@@ -67,25 +66,7 @@ impl Event {
             _ => None,
         };
 
-        let mut event = Self::new(kind, member);
-        event.add_field("", fields);
-        event
-    }
-
-    fn add_field(&mut self, path: &str, value: Value) {
-        let text = match value {
-            Value::Null => return,
-            Value::Object(fields) => {
-                for (name, value) in fields {
-                    // Trailing underscores only avoid the keywords of other languages.
-                    self.add_field(format!("{path}.{name}").trim_matches(['.', '_']), value);
-                }
-                return;
-            }
-            Value::String(text) => text,
-            other => other.to_string(),
-        };
-        self.fields.insert(path.to_owned(), c_text(text));
+        Self { fields: Fields::new(fields), ..Self::new(kind, member) }
     }
 }
 
@@ -138,7 +119,7 @@ extern "C" fn meetpoint_event_kind(event: Option<&Event>) -> *const c_char {
 
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_event_field(event: Option<&Event>, name: Text<'_>) -> *const c_char {
-    text_or_null(event.and_then(|event| event.fields.get(name.read("name").ok()?)))
+    text_or_null(event.and_then(|event| event.fields.get(&name)))
 }
 
 #[unsafe(no_mangle)]

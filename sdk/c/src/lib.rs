@@ -20,6 +20,7 @@ mod diagnostics;
 mod error;
 mod events;
 mod ffi;
+mod fields;
 #[cfg(target_os = "linux")]
 mod last_thread;
 mod listener;
@@ -31,6 +32,7 @@ mod pollable;
 mod poller;
 mod process;
 mod room;
+mod state;
 mod streams;
 mod wait;
 mod write_queue;

@@ -5,15 +5,17 @@ use std::ptr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use meetpoint_bindings::{Endpoint, Failure, Kind, new_key};
+use meetpoint_bindings::{Endpoint, Failure, Kind, States, new_key};
+use serde_json::Value;
 
 use crate::attempt::{Attempt, Outcome, hand_out, within};
 use crate::call::enter;
 use crate::connection::Connection;
 use crate::error::{Error, Status, c_text};
 use crate::ffi::{Out, Pairs, Text, given, handle, text_or_null};
+use crate::fields::Fields;
 use crate::passes::{Backend, FetchPass};
-use crate::pollable::{Pending, Pollable};
+use crate::pollable::{Pending, Pollable, Suspended};
 use crate::wait::{block_on, wait};
 
 /// How long the library's threads may take to run an empty task. This only detects a deadlock.
@@ -26,13 +28,16 @@ pub(crate) struct Node {
     name: CString,
     accepting: Pending<sdk::Connection>,
     leaving: Pending<()>,
+    pub(crate) states: Arc<States>,
+    pub(crate) awaiting_state: Pending<Fields>,
+    pub(crate) awaiting_upgrade: Suspended<Value>,
     pub(crate) keep_alive: KeepAlive,
 }
 
 /// Keeps a node running and able to renew its pass.
 #[derive(Clone)]
 pub(crate) struct KeepAlive {
-    endpoint: Arc<Endpoint>,
+    pub(crate) endpoint: Arc<Endpoint>,
     backend: Option<Arc<Backend>>,
 }
 
@@ -65,9 +70,12 @@ impl Node {
         let node = Self {
             id: c_text(endpoint.node.id().to_string()),
             name: c_text(endpoint.node.name()),
+            states: Arc::new(endpoint.states()),
             endpoint,
             accepting: Pending::default(),
             leaving: Pending::default(),
+            awaiting_state: Pending::default(),
+            awaiting_upgrade: Suspended::default(),
             keep_alive,
         };
         handle(Pollable::new(node, weak))
@@ -235,7 +243,7 @@ extern "C" fn meetpoint_node_accept(
         let out = given(connection, "connection")?;
         let endpoint = node.endpoint.clone();
 
-        let accept = async move { endpoint.accept().await.ok_or_else(has_shut_down) };
+        let accept = async move { endpoint.accept().await?.ok_or_else(has_shut_down) };
         out.write(node.child(Connection::new(node.run(&node.accepting, accept)?)));
         Ok(())
     })

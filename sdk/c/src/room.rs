@@ -24,7 +24,7 @@ pub(crate) struct Room {
 
 impl Room {
     fn new(room: sdk::Room, keep_alive: &KeepAlive) -> Self {
-        let room = Arc::new(meetpoint_bindings::Room::new(room));
+        let room = Arc::new(meetpoint_bindings::Room::new(room, keep_alive.endpoint.ending.clone()));
         let leave_on_drop = Arc::new(LeaveOnDrop(Arc::clone(&room)));
         Self { room, leave_on_drop, keep_alive: WeakKeepAlive::new(keep_alive), reading: Pending::default() }
     }

@@ -93,6 +93,7 @@ pub(crate) fn error_fields(failure: &Failure) -> Value {
         "code": failure.code,
         "detail": failure.detail,
         "transient": failure.is_transient,
+        "unexpected": failure.is_unexpected,
         "closeReason": failure.close_reason.as_ref().map(CloseReason::as_str),
         "peerClose": peer_close,
     })

@@ -12,14 +12,15 @@ import { promisify } from "node:util";
 import { directory } from "./package.js";
 
 const SCENARIOS = fileURLToPath(new URL("scenarios.js", import.meta.url));
+const WITH_OWN_SERVER = fileURLToPath(new URL("../../bindings/tests/with-own-server", import.meta.url));
 /** This only detects a hang, and must be long enough for a heavily loaded machine. */
 const TIMEOUT_MS = 600_000;
 
-function scenario(backend, parameters, environment) {
+function scenario(backend, parameters, environment, wrapper = []) {
   const env = { ...process.env, MEETPOINT_BACKEND: backend, ...environment };
-  const command = ["--expose-gc", SCENARIOS, ...parameters];
+  const [program, ...command] = [...wrapper, process.execPath, "--expose-gc", SCENARIOS, ...parameters];
 
-  return promisify(execFile)(process.execPath, command, { env, timeout: TIMEOUT_MS }).catch((error) =>
+  return promisify(execFile)(program, command, { env, timeout: TIMEOUT_MS }).catch((error) =>
     assert.fail(`exit status ${error.code ?? error.signal}\n${error.stdout}${error.stderr}`),
   );
 }
@@ -30,6 +31,11 @@ describe("the package", { concurrency: 3 }, () => {
     test(`${backend}: channels pass it too`, () => scenario(backend, ["channels"]));
     test(`${backend}: a panic in a call rejects all promises`, () => scenario(backend, ["panic", "panic"]));
     test(`${backend}: a panic in a task does too`, () => scenario(backend, ["panic", "panic_in_task"]));
+
+    test(`${backend}: a removal makes loops throw, and the state follows an upgrade`, async () => {
+      const { stdout } = await scenario(backend, ["operator"], {}, [WITH_OWN_SERVER, process.env.CLI]);
+      process.stdout.write(stdout);
+    });
   }
 
   test("abandoned objects are garbage collected", () => scenario("native", ["abandoned"]));

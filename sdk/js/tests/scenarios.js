@@ -13,7 +13,7 @@ import { Worker } from "node:worker_threads";
 
 import { run } from "./conformance.js";
 import { directory, importFile, meetpoint, options } from "./package.js";
-import { collect, equal, fails, readAll, readText, send, streamPair, until } from "./suite/support.js";
+import { check, collect, equal, fails, readAll, readText, send, streamPair, until } from "./suite/support.js";
 
 const BACKEND = fileURLToPath(new URL("../../python/tests/backend.py", import.meta.url));
 
@@ -45,7 +45,55 @@ function untilCollected() {
   });
 }
 
+async function removeNode() {
+  const node = await join("doomed");
+  const room = await node.room("lobby");
+  const earlier = await node.room("earlier");
+  const closed = [node.listen("closed"), earlier.channel("chat")];
+  closed[0].close();
+  earlier.leave();
+
+  const removed = { kind: "node_ended", code: "removed", message: /removed: the operator removed this node/ };
+  const sources = [node.listen("idle"), node.protocol("idle/1"), room, room.channel("chat")];
+  const failAll = () => {
+    const calls = [...sources.map(collect), node.accept(), node.waitUntilUpgraded()];
+    return Promise.all(calls.map((call) => fails(call, removed)));
+  };
+
+  const pending = failAll();
+  const states = collect(node.states());
+  execFileSync(process.env.CLI, ["nodes", "delete", node.id]);
+  await Promise.all([pending, node.closed]);
+
+  // Loops that start after the shutdown fail too, but cleanup code does not.
+  await failAll();
+  await Promise.all([node.suspend(), node.leave()]);
+  equal(await Promise.all(closed.map(collect)), [[], []]);
+
+  equal((await states).at(-1), node.state);
+  check(removed.message.test(node.state.reason), node.state.reason);
+  equal((await collect(node.events())).at(-1).type, "rejected");
+}
+
+async function upgradeCluster() {
+  const node = await join("alice");
+  equal([node.state.network, node.state.isUpgraded], ["PRIVATE", false]);
+  const upgrading = node.waitUntilUpgraded();
+
+  execFileSync(process.env.CLI, ["seeds", "put", process.env.PUBLIC_SEED]);
+  const { network, isUpgraded, reachability, publicAddress } = await upgrading;
+  equal([network, isUpgraded], ["PUBLIC", true]);
+  check(reachability === "relay_only" || publicAddress.includes(":"), reachability);
+  await node.leave();
+}
+
 const scenarios = {
+  /** This needs its own server. */
+  async operator() {
+    await removeNode();
+    await upgradeCluster();
+  },
+
   async conformance(filter = "^(?!channels)") {
     // Without the garbage collector's help, every object has to be released explicitly.
     FinalizationRegistry.prototype.register = () => {};

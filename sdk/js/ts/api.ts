@@ -16,4 +16,5 @@ export type * from "./options.js";
 export { Protocol } from "./protocol.js";
 export type { RoomEvent, RoomMember } from "./room.js";
 export { Room } from "./room.js";
+export type { NodeState } from "./state.js";
 export { Listener, Stream } from "./stream.js";

@@ -198,12 +198,15 @@ export class Handle {
     return this.#bridge.call(this, method, input, signal) as T;
   }
 
-  /** Returns the next item of a sequence, or null if the object or its node has been closed. */
+  /**
+   * Returns the next item of a sequence, or null if the application has closed the object or its
+   * node. Throws if the node has shut down for another reason.
+   */
   async next<T>(method: string, signal?: AbortSignal): Promise<T | null> {
     try {
       return await this.call<T | null>(method, [], signal);
     } catch (error) {
-      if (hasKind(error, "node_ended")) return null;
+      if (hasKind(error, "node_ended") && !error.unexpected) return null;
       throw error;
     }
   }

@@ -13,8 +13,9 @@ import type { RoomMember } from "./room.js";
  * A named channel for messages, created by `room.channel`. The node connects to the members, and
  * reconnects when necessary.
  *
- * Iterating over it yields the incoming messages. After the last one, the iteration ends if the
- * node has left the room, and throws if the server has removed it.
+ * Iterating over it yields the incoming messages. After the last one, the iteration ends if you
+ * have left the room or the cluster. It throws if the server has removed the node from the room, or
+ * if the node has shut down for another reason.
  */
 export class Channel extends Resource {
   /** The channel's name. */
@@ -68,8 +69,8 @@ export class Channel extends Resource {
   }
 
   /**
-   * Waits for the next message, which no other call or loop will receive. Returns null once the
-   * node has left the room and all messages have been read.
+   * Waits for the next message, which no other call or loop will receive. Returns null once you
+   * have left the room or the cluster and all messages have been read.
    */
   async receive({ signal }: AbortOptions = {}): Promise<Message | null> {
     const encoded = await this.#handle.next<Bytes>("receive", signal);

@@ -10,7 +10,8 @@
  * - `refused`: the peer is offline or unreachable, or access to it or to a room was denied.
  * - `handshake`: there is a path to the peer, but the handshake failed.
  * - `protocol_not_accepted`: the peer is not listening for the service or protocol.
- * - `node_ended`: the node has shut down, or the room or protocol was closed.
+ * - `node_ended`: the node has shut down, or the room or protocol was closed. If the server has
+ *   rejected the node, `code` and the message contain the reason.
  * - `connection`: the connection is closed. See `closeReason`.
  * - `stream`: one side aborted or canceled the stream.
  * - `timeout`: dialing or connecting timed out.
@@ -47,7 +48,8 @@ export type CloseReason =
   | "protocol_violation"
   | "reset"
   | "over_budget"
-  | "peer_pass_expired";
+  | "peer_pass_expired"
+  | "access_expired";
 
 /** The code and message with which the peer's application closed a connection. */
 export interface PeerClose {
@@ -81,6 +83,11 @@ export class MeetpointError extends Error {
   readonly closeReason: CloseReason | null;
   /** Set if the close reason is `closed_by_peer`. */
   readonly peerClose: PeerClose | null;
+  /**
+   * Whether the node has shut down although the application did not request it.
+   * @internal
+   */
+  readonly unexpected: boolean;
 
   constructor(kind: ErrorKind, message: string, fields: Partial<MeetpointError> = {}) {
     super(message, fields);
@@ -90,6 +97,7 @@ export class MeetpointError extends Error {
     this.transient = fields.transient ?? false;
     this.closeReason = fields.closeReason ?? null;
     this.peerClose = fields.peerClose ?? null;
+    this.unexpected = fields.unexpected ?? false;
   }
 }
 

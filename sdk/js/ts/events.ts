@@ -14,7 +14,8 @@ export interface Peer {
  * A change in the state of a node or one of its peers. Future versions may add types.
  *
  * After `disconnected`, the node tries to reconnect within `retryIn` milliseconds, and then reports
- * `joined` again. The `code` is null if the connection was lost or the server is unreachable.
+ * `joined` again. The `code` is null if the connection was lost or the server is unreachable. A
+ * node that fails a check that it has passed before also reports `disconnected`, and keeps trying.
  *
  * `rejected`, `given_up`, `task_failed` and `left` are final. If you fall more than 256 events
  * behind, the oldest ones are replaced with `missed`.

@@ -2,12 +2,22 @@
 
 import type { Handle } from "./bridge.js";
 
-/** Iterates over the subscription that a method returns. A released object yields nothing. */
+/**
+ * Iterates over the subscription that a method returns. A released object yields nothing, and
+ * throws if its node has shut down unexpectedly.
+ */
 export function subscribe<T>(source: Handle, method: string, signal?: AbortSignal): AsyncIterableIterator<T> {
-  if (source.released) return iterate<T>(async () => null);
+  const error = source.released?.();
+  if (error) return iterate<T>(async () => (error.unexpected ? Promise.reject(error) : null));
 
   const items = source.adopt(source.callSync(method));
   return iterate((stopped) => items.next<T>("next", stopped), () => items.release(), signal);
+}
+
+/** Iterates over copies of items that are already known. */
+export function replay<T>(items: T[]): AsyncIterableIterator<T> {
+  const remaining = structuredClone(items);
+  return iterate(async () => remaining.shift() ?? null);
 }
 
 /**

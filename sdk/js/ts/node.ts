@@ -2,14 +2,15 @@
 
 import type { Handle } from "./bridge.js";
 import type { Connection } from "./connection.js";
-import { MeetpointError, handled } from "./errors.js";
+import { MeetpointError, handled, hasKind } from "./errors.js";
 import { type NodeEvent, type Peer, camelCaseKeys, toEvent } from "./events.js";
-import { iterate } from "./iterate.js";
+import { iterate, replay } from "./iterate.js";
 import type { AbortOptions, ConnectOptions, PeerRef, RoomOptions } from "./options.js";
 import { Protocol, connectArguments, nameOrId } from "./protocol.js";
 import { Resource } from "./resource.js";
 import { Room } from "./room.js";
 import { Scope } from "./scope.js";
+import type { NodeState } from "./state.js";
 import { Listener, Stream, type StreamFields } from "./stream.js";
 
 /** @internal */
@@ -28,14 +29,14 @@ export class Node extends Resource {
   readonly name: string;
   /** The cluster's name. */
   readonly cluster: string;
-  /** Resolves when the node has shut down. The last of its {@link events} reports why. */
+  /** Resolves when the node has shut down. Its {@link state} then contains the reason. */
   readonly closed: Promise<void>;
 
   readonly #handle: Handle;
   readonly #scope = new Scope();
   readonly #defaultProtocol: Protocol;
   readonly #protocols = new Map<string, Protocol>();
-  #final?: Pick<Node, "undelivered" | "membership" | "limitsReached">;
+  #final?: Pick<Node, "undelivered" | "membership" | "limitsReached" | "state"> & { events: NodeEvent[] };
 
   /** @internal */
   constructor(handle: Handle, fields: NodeFields) {
@@ -48,7 +49,16 @@ export class Node extends Resource {
     this.closed = handled(this.#watch());
   }
 
-  /** The other nodes that are online, sorted by name. The server announces at most 100. */
+  /** The connection to the server, the cluster's network, and the node's reachability and NAT. */
+  get state(): NodeState {
+    return this.#final ? this.#final.state : camelCaseKeys(this.#handle.callSync("state"));
+  }
+
+  /**
+   * The other nodes that are online, sorted by name. The server announces at most 100.
+   *
+   * The list is kept while the node is disconnected, and every change has an event.
+   */
   get peers(): Peer[] {
     return this.#final ? [] : camelCaseKeys(this.#handle.callSync("peers"));
   }
@@ -99,7 +109,10 @@ export class Node extends Resource {
     return this.#defaultProtocol.connect(peer, options);
   }
 
-  /** Waits for the next incoming connection. Returns null once the node has shut down. */
+  /**
+   * Waits for the next incoming connection. Returns null once you have left the cluster, and throws
+   * `node_ended` if the node has shut down for another reason.
+   */
   accept(options?: AbortOptions): Promise<Connection | null> {
     return this.#defaultProtocol.accept(options);
   }
@@ -135,7 +148,8 @@ export class Node extends Resource {
   }
 
   /**
-   * Subscribes to the node's events until it shuts down. The first ones describe its current state.
+   * Subscribes to the node's events until it shuts down. The first ones describe its current state,
+   * which includes the final event if it has already shut down.
    *
    * @example
    * for await (const event of node.events()) {
@@ -143,7 +157,7 @@ export class Node extends Resource {
    * }
    */
   events({ signal }: AbortOptions = {}): AsyncIterableIterator<NodeEvent> {
-    if (this.#final) return iterate<NodeEvent>(async () => null);
+    if (this.#final) return replay(this.#final.events);
 
     const events = this.#handle.adopt(this.#handle.callSync("events"));
     const next = async (stopped: AbortSignal) => {
@@ -151,6 +165,31 @@ export class Node extends Resource {
       return event && toEvent(event);
     };
     return iterate(next, () => events.release(), signal);
+  }
+
+  /**
+   * Yields the current state and then each change, up to the one whose `server` is `ended`. A slow
+   * loop skips to the latest state.
+   *
+   * @example
+   * for await (const { server, reason } of node.states()) status.textContent = reason ?? server;
+   */
+  states({ signal }: AbortOptions = {}): AsyncIterableIterator<NodeState> {
+    if (this.#final) return replay([this.#final.state]);
+
+    const states = this.#handle.adopt(this.#handle.callSync("states"));
+    const next = async (stopped: AbortSignal) => {
+      return camelCaseKeys<NodeState | null>(await states.next("next", stopped));
+    };
+    return iterate(next, () => states.release(), signal);
+  }
+
+  /**
+   * Waits until peers on the internet can connect to this node, and returns that state. Throws
+   * `node_ended` if the node shuts down first.
+   */
+  async waitUntilUpgraded({ signal }: AbortOptions = {}): Promise<NodeState> {
+    return camelCaseKeys(await this.#handle.call("wait_until_upgraded", [], signal));
   }
 
   /**
@@ -167,17 +206,17 @@ export class Node extends Resource {
 
   /** Takes the node offline until it is resumed. Connections survive for `pathLossTimeout`. */
   async suspend(): Promise<void> {
-    await this.#handle.next("suspend");
+    await this.#command("suspend");
   }
 
   /** Makes a suspended node rejoin and restore its paths in the background. */
   async resume(): Promise<void> {
-    await this.#handle.next("resume");
+    await this.#command("resume");
   }
 
   /** Makes the node check its server and its paths immediately, because the network has changed. */
   async networkChanged(): Promise<void> {
-    await this.#handle.next("network_changed");
+    await this.#command("network_changed");
   }
 
   /**
@@ -187,16 +226,31 @@ export class Node extends Resource {
    */
   async leave(): Promise<void> {
     await Promise.all([...this.#scope.links].map((link) => link.flush()));
-    await this.#handle.next("leave");
+    await this.#command("leave");
     await this.closed;
   }
 
-  async #watch(): Promise<void> {
-    await this.#handle.call("closed");
+  /** Calls a method that has no effect once the node has shut down, whatever the reason. */
+  async #command(method: string): Promise<void> {
+    try {
+      await this.#handle.call(method);
+    } catch (error) {
+      if (!hasKind(error, "node_ended")) throw error;
+    }
+  }
 
-    const { undelivered, membership, limitsReached } = this;
-    this.#final = { undelivered, membership, limitsReached };
-    this.#handle.release(() => new MeetpointError("node_ended", "this node has shut down; join again"));
-    for (const close of this.#scope.closers) close();
+  async #watch(): Promise<void> {
+    const cause = await this.#handle.call<MeetpointError | null>("closed");
+    const failure = cause ? () => new MeetpointError(cause.kind, cause.message, cause) : undefined;
+
+    const events: NodeEvent[] = [];
+    for await (const event of this.events()) events.push(event);
+
+    const { undelivered, membership, limitsReached, state } = this;
+    this.#final = { undelivered, membership, limitsReached, state, events };
+
+    const hasLeft = () => new MeetpointError("node_ended", "this node has shut down; join again");
+    this.#handle.release(failure ?? hasLeft);
+    for (const close of this.#scope.closers) close(failure);
   }
 }

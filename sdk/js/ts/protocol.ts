@@ -25,8 +25,8 @@ export class Protocol extends Resource {
     super();
     this.#handle = handle;
     this.#scope = scope;
-    this.#close = scope.own(() => {
-      handle.release(() => new MeetpointError("node_ended", "the protocol or its node is closed"));
+    this.#close = scope.own((failure) => {
+      handle.release(failure ?? (() => new MeetpointError("node_ended", "the protocol or its node is closed")));
       onClose?.();
     });
   }
@@ -38,7 +38,12 @@ export class Protocol extends Resource {
     return new Connection(this.#handle, fields, this.#scope);
   }
 
-  /** Waits for the next connection. Returns null once the protocol or its node is closed. */
+  /**
+   * Waits for the next connection. Returns null once you have closed the protocol or left the
+   * cluster.
+   *
+   * If the node shuts down for another reason, this method and all loops throw `node_ended`.
+   */
   async accept({ signal }: AbortOptions = {}): Promise<Connection | null> {
     const fields = await this.#handle.next<LinkFields>("accept", signal);
     return fields && new Connection(this.#handle, fields, this.#scope);

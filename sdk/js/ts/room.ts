@@ -30,7 +30,8 @@ export interface RoomEvent {
  * A room that this node is in until you call {@link leave}.
  *
  * Iterating over it yields the members that were already there, and then all changes. The iteration
- * ends when the node leaves, and throws if the server removes the node from the room.
+ * ends when you leave the room or the cluster. It throws if the server removes the node from the
+ * room, or if the node shuts down for another reason.
  */
 export class Room extends Resource {
   readonly #handle: Handle;
@@ -42,10 +43,11 @@ export class Room extends Resource {
   constructor(handle: Handle, scope: Scope) {
     super();
     this.#handle = handle;
-    this.#leave = scope.own(() => {
-      // Releasing the handle is not enough, because each loop and channel refers to the room.
-      void handled(handle.call("leave"));
-      handle.release(() => new MeetpointError("node_ended", "this node has left the room"));
+    this.#leave = scope.own((failure) => {
+      // Releasing the handle is not enough, because each loop and channel refers to the room. After
+      // a failure, leaving would make them stop quietly.
+      if (!failure) void handled(handle.call("leave"));
+      handle.release(failure ?? (() => new MeetpointError("node_ended", "this node has left the room")));
       this.#channels.length = 0;
     });
   }
@@ -72,7 +74,7 @@ export class Room extends Resource {
     return channel;
   }
 
-  /** Waits for the next event. Returns null once the node has left the room. */
+  /** Waits for the next event. Returns null once you have left the room or the cluster. */
   next({ signal }: AbortOptions = {}): Promise<RoomEvent | null> {
     return this.#handle.next("next", signal);
   }

@@ -78,10 +78,14 @@ export class Listener extends Resource {
     super();
     this.#handle = handle;
     this.#scope = scope;
-    this.#close = scope.own(() => handle.release());
+    this.#close = scope.own((failure) => handle.release(failure));
   }
 
-  /** Waits for the next stream. Returns null once the listener or its node is closed. */
+  /**
+   * Waits for the next stream. Returns null once you have closed the listener or left the cluster.
+   *
+   * If the node shuts down for another reason, this method and all loops throw `node_ended`.
+   */
   async accept({ signal }: AbortOptions = {}): Promise<Stream | null> {
     const fields = await this.#handle.next<StreamFields>("accept", signal);
     return fields && new Stream(this.#handle, fields, this.#scope);

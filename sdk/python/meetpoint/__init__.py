@@ -62,6 +62,7 @@ from .listener import Listener
 from .node import Node, Protocol
 from .passes import new_key
 from .rooms import Room, RoomEvent, RoomMember
+from .state import NodeState
 from .streams import RecvStream, SendStream
 from .transport import PeerIdentity
 
@@ -100,6 +101,7 @@ __all__ = [
     "NoServer",
     "Node",
     "NodeEnded",
+    "NodeState",
     "NotConnected",
     "PathInfo",
     "Peer",

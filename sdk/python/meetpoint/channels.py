@@ -42,9 +42,10 @@ class MissedMessages:
 class Channel(ExclusiveIterator[Message]):
     """A named channel from `Room.channel`. It keeps the room open and the node running.
 
-    `async for` yields the incoming messages. It stops after this node leaves, and raises Refused
-    after a removal. Breaking or canceling a loop loses no message. A second concurrent loop over
-    the same channel name raises ArgumentError.
+    `async for` yields the incoming messages. It stops after you leave the room or the cluster. It
+    raises Refused after a removal from the room, and NodeEnded if the node shuts down for another
+    reason. Breaking or canceling a loop loses no message. A second concurrent loop over the same
+    channel name raises ArgumentError.
     """
 
     def __init__(self, native: _native.Channel, name: str, loops: RunningLoops) -> None:
@@ -80,8 +81,8 @@ class Channel(ExclusiveIterator[Message]):
     async def receive(self) -> Message:
         """Waits for the next message. Concurrent calls share the messages. This is cancel safe.
 
-        After the last message, this raises NodeEnded if the node has left the room, or Refused if
-        it was removed.
+        After the last message, this raises NodeEnded if the node has left the room or has shut
+        down, and Refused if it was removed from the room.
         """
         sender, data = await complete(self._native.receive())
         return Message(RoomMember(*sender), data)
@@ -104,7 +105,9 @@ class Channel(ExclusiveIterator[Message]):
     async def __anext__(self) -> Message:
         try:
             return await self.receive()
-        except NodeEnded:
+        except NodeEnded as error:
+            if error._is_unexpected:
+                raise
             raise StopAsyncIteration from None
 
     def _enqueue(self, to: str | None, data: str | Data) -> Coroutine[Any, Any, None]:

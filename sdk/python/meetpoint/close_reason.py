@@ -42,6 +42,8 @@ class CloseReason(Enum):
     """Unread data used up the receive budget of one side."""
     PEER_PASS_EXPIRED = "peer_pass_expired"
     """This node verifies its peers, and the peer's pass has expired."""
+    ACCESS_EXPIRED = "access_expired"
+    """The pass of either node has expired, or a node under access rules was offline too long."""
 
     @property
     def is_transient(self) -> bool:

@@ -21,6 +21,7 @@ from .errors import (
     Late,
     LeaseError,
     MessageRefused,
+    NodeEnded,
     NotSent,
     OutcomeUnknown,
     QuorumError,
@@ -109,6 +110,9 @@ class Cluster:
     It joins by any `seed` (NAME@HOST:PORT) or `server` (a URL) that answers. One that names neither, or itself as the first seed,
     founds the cluster, and keeps the registry in the folder `data`. `secret` is that of all members; two while one replaces
     the other, the newer one first.
+
+    If the member shuts down without a call to `stop`, loops over its messages, topics and shared
+    state raise NodeEnded. For handlers, that error goes to the event loop's exception handler.
     """
 
     def __init__(
@@ -333,8 +337,11 @@ class Cluster:
 
     def _handle(self, calls: _native.Arrivals, handler: Handler) -> None:
         async def take() -> None:
-            while fields := await next_of(calls):
-                begin(Received(*fields))
+            try:
+                while fields := await next_of(calls):
+                    begin(Received(*fields))
+            except NodeEnded as error:
+                self._loop.call_exception_handler({"message": "a handler has stopped", "exception": error})
 
         def begin(received: Received) -> None:
             task = self._spawn(handle(received, handler))

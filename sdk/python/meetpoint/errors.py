@@ -61,7 +61,13 @@ class ProtocolNotAccepted(HandshakeError):
 
 
 class NodeEnded(ConnectError):
-    """This node has left, or was rejected. Start a new one."""
+    """The node has shut down, or the listener or room is closed.
+
+    If the server has rejected the node, `code` and the message contain the reason.
+    """
+
+    # Whether the node has shut down although the program did not request it.
+    _is_unexpected: bool = False
 
 
 class ConnectionError(Error, builtins.ConnectionError):

@@ -58,14 +58,14 @@ class Classified(Event):
 
 @dataclass(frozen=True)
 class ClusterChanged(Event):
-    """The cluster's effective network has changed, and every member is judged again."""
+    """The cluster's effective network has changed, possibly while this node was disconnected."""
 
     effective: str
 
 
 @dataclass(frozen=True)
 class Behavior(Event):
-    """The node found out what its NAT does."""
+    """The node has measured its NAT. On a new network, all properties are unknown again."""
 
     nat: Mapping[str, Any]
 
@@ -93,7 +93,10 @@ class PeerRemoved(Event):
 
 @dataclass(frozen=True)
 class Disconnected(Event):
-    """The node has no server now. It tries again by itself; paths to peers stay."""
+    """The node is disconnected from the server, or has failed a check that it passed before.
+
+    It reconnects automatically, and existing paths to peers are not affected.
+    """
 
     code: str | None
     """Why the server has ended the connection, if it said so."""
@@ -103,7 +106,10 @@ class Disconnected(Event):
 
 @dataclass(frozen=True)
 class Rejected(Event):
-    """The cluster does not take this node, and trying again would not help. The last event."""
+    """The server rejected the node's credentials, or the node failed a check that it never passed.
+
+    This is the final event.
+    """
 
     code: str
     hint: str

@@ -42,6 +42,8 @@ class Listener:
         self._limit = limit
         self._loop = asyncio.get_running_loop()
         self._closed = asyncio.Event()
+        self._failure: NodeEnded | None = None
+        self._waiters = 0
 
         if handler is not None:
             _spawn(self._serve(handler))
@@ -58,14 +60,17 @@ class Listener:
         return open_streams(stream, self._service, self._limit, server_side=True)
 
     async def serve_forever(self) -> None:
-        """Waits until the listener is closed or the node shuts down. Canceling this closes it."""
+        """Waits until you close the listener or leave the cluster. Canceling this closes it.
+
+        Raises NotConnected with the reason if the node shuts down otherwise.
+        """
         if self._handler is None:
             raise RuntimeError("the listener has no handler; pass one to listen(), or call accept()")
 
         try:
             await self.wait_closed()
         finally:
-            self.close()
+            self._stop()
 
     async def start_serving(self) -> None:
         """Does nothing, because a listener serves from the moment that it is created."""
@@ -80,12 +85,23 @@ class Listener:
 
     def close(self) -> None:
         """Stops the service and releases its name. Streams that have been accepted stay open."""
-        self._native.close()
-        self._closed.set()
+        # Cleanup code that calls this method and then `wait_closed` must not fail.
+        self._failure = None
+        self._stop()
 
     async def wait_closed(self) -> None:
-        """Waits until the listener is closed. It does not wait for running handlers."""
-        await self._closed.wait()
+        """Waits until the listener is closed. It does not wait for running handlers.
+
+        Unless you have called `close`, this fails like `serve_forever`.
+        """
+        self._waiters += 1
+        try:
+            await self._closed.wait()
+        finally:
+            self._waiters -= 1
+
+        if self._failure is not None:
+            raise self._failure
 
     async def __aenter__(self) -> Listener:  # noqa: PYI034 (typing.Self needs Python 3.11)
         return self
@@ -97,10 +113,22 @@ class Listener:
         try:
             while True:
                 _spawn(handler(await next_of(self._streams)))
-        except NodeEnded:
-            pass
+        except NodeEnded as error:
+            if error._is_unexpected:
+                self._report(error)
         finally:
-            self.close()
+            self._stop()
+
+    def _report(self, error: NodeEnded) -> None:
+        self._failure = error
+
+        if self._waiters == 0:
+            context = {"message": f"the service {self._service!r} has stopped", "exception": error}
+            self._loop.call_exception_handler(context)
+
+    def _stop(self) -> None:
+        self._native.close()
+        self._closed.set()
 
 
 async def run_protocol(

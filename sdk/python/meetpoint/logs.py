@@ -130,7 +130,8 @@ class Job(Entry):
 class Reader(AsyncIterator[Entry]):
     """The entries of a log in their order, for `async for`. A slow reader delays nobody.
 
-    It raises EntriesMissed if retention has overtaken it, and can go on afterwards.
+    It raises EntriesMissed if retention has overtaken it, and can go on afterwards. It raises
+    NodeEnded if the node shuts down without a call to `leave`.
     """
 
     age: float | None = None
@@ -161,6 +162,7 @@ class Group(Arrivals[Job]):
     """One reader of a group, for `async for`: each entry goes to one reader, until one of them acknowledges it.
 
     The reader leaves its group by `aclose` or at the end of `async with`, as soon as its jobs are settled.
+    The loop raises NodeEnded if the node shuts down without a call to `leave`.
     """
 
     def __init__(self, native: _native.Arrivals) -> None:

@@ -23,6 +23,7 @@ from .passes import FetchPass, backend
 from .room_member import RoomMember, name_or_id
 from .rooms import Room
 from .start import NotStarted, Texts, pairs
+from .state import NodeState, node_state
 from .streams import LIMIT
 from .transport import StreamHandler, StreamPair
 from .exiting import leave_when_worker_exits
@@ -53,7 +54,10 @@ class Protocol:
         return Connection(await self._endpoint.connect(peer, True, timeout))
 
     async def accept(self) -> Connection | None:
-        """The next connection of a peer; None once the node has ended."""
+        """Waits for the next connection, or returns None after you have called `leave`.
+
+        Raises NodeEnded with the reason if the node shuts down otherwise.
+        """
         connection = await next_of(self._connections)
         return connection and Connection(connection)
 
@@ -193,7 +197,10 @@ class Node(Protocol):
 
     @property
     def peers(self) -> list[Peer]:
-        """The members that are present, by name, without this node: the first 100 of a larger cluster."""
+        """The members that are present, by name, without this node: the first 100 of a larger cluster.
+
+        The list is kept while the node is disconnected, and every change has an event.
+        """
         return [Peer(**fields) for fields in json.loads(self._endpoint.peers())]
 
     @property
@@ -309,8 +316,30 @@ class Node(Protocol):
         return [log_info(fields) for fields in json.loads(await self._endpoint.logs())]
 
     def events(self) -> AsyncIterator[Event]:
-        """The events from now on, after those that describe the present state. They end with the node."""
+        """Yields events that describe the current state, and then new ones up to the final event.
+
+        If the node has already shut down, the final event is still included.
+        """
         return Arrivals(self._endpoint.events(), event)
+
+    @property
+    def state(self) -> NodeState:
+        """The connection to the server, the cluster's network, and the reachability and NAT."""
+        return node_state(self._endpoint.state())
+
+    def states(self) -> AsyncIterator[NodeState]:
+        """Yields the current state and then each change, up to the one whose `server` is `ended`.
+
+        A slow loop skips to the latest state.
+        """
+        return Arrivals(self._endpoint.states(), node_state)
+
+    async def wait_until_upgraded(self) -> NodeState:
+        """Waits until peers on the internet can connect to this node, and returns that state.
+
+        Raises NodeEnded if the node shuts down first.
+        """
+        return node_state(await complete(self._endpoint.wait_until_upgraded()))
 
 
 def _check_limit(limit: int) -> None:

@@ -27,8 +27,9 @@ class RoomEvent:
 class Room(AsyncIterator[RoomEvent]):
     """A room that this node is in, until `leave`, the end of `async with`, or until nothing refers to it.
 
-    `async for` gives the members that were there, then all changes in order. It ends when this node leaves
-    the room or ends, and raises Refused if the node may not stay.
+    `async for` gives the members that were there, then all changes in order. It stops after you
+    leave the room or the cluster. It raises Refused if the node may not stay, and NodeEnded if the
+    node shuts down for another reason.
 
     A loop continues where the previous one stopped. If another loop is still running, the new one
     starts with the current members, and both receive every change.

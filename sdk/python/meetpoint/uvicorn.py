@@ -20,7 +20,8 @@ class Server(uvicorn.Server):
     """A uvicorn server that listens on a service of a node instead of a TCP port.
 
     Run it with `await server.serve()`. It shuts down gracefully on SIGINT or SIGTERM, when you set
-    `should_exit`, or when the node leaves. `request.state.peer` is the caller's `PeerIdentity`.
+    `should_exit`, or when the node leaves. If the node shuts down for another reason, `serve`
+    raises NotConnected after the shutdown. `request.state.peer` is the caller's `PeerIdentity`.
     """
 
     def __init__(self, node: Node, service: str, config: uvicorn.Config) -> None:
@@ -28,6 +29,7 @@ class Server(uvicorn.Server):
         self._node = node
         self._service = service
         self._listener: Listener | None = None
+        self._serving: asyncio.Task[None] | None = None
 
     async def serve(self, sockets: list[socket] | None = None) -> None:
         """Serves peers, and also any listening `sockets`, until the server shuts down."""
@@ -36,6 +38,9 @@ class Server(uvicorn.Server):
         finally:
             if self._listener is not None:
                 self._listener.close()
+
+        if self._serving is not None:
+            await self._serving
 
     async def startup(self, sockets: list[socket] | None = None) -> None:
         # An empty list keeps uvicorn from opening its default TCP port.
@@ -51,12 +56,13 @@ class Server(uvicorn.Server):
             await self.shutdown(sockets)
             raise
 
+        self._serving = asyncio.create_task(self._listener.serve_forever())
         self.servers.append(cast(asyncio.Server, self._listener))
         logger = logging.getLogger("uvicorn.error")
         logger.info("Uvicorn running on service %s of node %s", self._service, self._node.name)
 
     async def on_tick(self, counter: int) -> bool:
-        is_serving = self._listener is not None and self._listener.is_serving()
+        is_serving = self._serving is not None and not self._serving.done()
         return await super().on_tick(counter) or not is_serving
 
 

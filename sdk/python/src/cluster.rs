@@ -3,8 +3,10 @@
 //! * `settings`: how a member starts.
 //! * `events`: members and what happens to them, for Python.
 //! * `reply`: how a program in Python answers other members. `participant`: its part of transactions.
+//! * `ending`: why a member has shut down.
 //! * `errors`: the exceptions that stand for errors of this layer.
 
+mod ending;
 mod errors;
 mod events;
 mod participant;
@@ -26,6 +28,7 @@ use crate::arrivals::{Arrivals, arrival};
 use crate::futures::{Exception, Handle, Make, exception, future_or_exception};
 use crate::lease::Lease;
 use crate::node::{Endpoint, duration, exact_duration};
+use ending::MemberEnding;
 use participant::Participant;
 
 /// Founds a cluster or joins it.
@@ -76,8 +79,8 @@ fn reached<T>(
 }
 
 /// Incoming calls for Python's handlers, in the order of their arrival.
-fn received(calls: mpsc::UnboundedReceiver<reply::Fields>) -> Arrivals {
-    Arrivals::new(Arc::new(Mutex::new(calls)), async |calls| match calls.lock().await.recv().await {
+fn received(calls: mpsc::UnboundedReceiver<reply::Fields>, ending: MemberEnding) -> Arrivals {
+    ending.arrivals(Arc::new(Mutex::new(calls)), async |calls| match calls.lock().await.recv().await {
         Some(call) => arrival(call),
         None => Ok(None),
     })
@@ -178,7 +181,7 @@ impl Cluster {
     /// Messages and requests of this name. Their senders learn that they were taken when Python has them.
     fn receive(&self, py: Python<'_>, name: &str) -> PyResult<Arrivals> {
         let mailbox = self.0.receive(name).map_err(|error| exception(py, error))?;
-        Ok(Arrivals::new(Arc::new(Mutex::new(mailbox)), async |mailbox| {
+        Ok(MemberEnding::new(&self.0).arrivals(Arc::new(Mutex::new(mailbox)), async |mailbox| {
             let held = mailbox.lock().await.next_held().await;
             Ok(held.map(|held| -> Make {
                 Box::new(move |py| {
@@ -203,12 +206,14 @@ impl Cluster {
             answer.pass_on(received)
         });
         served.map_err(|error| exception(py, error))?;
-        Ok(received(queue))
+        Ok(received(queue, MemberEnding::new(&self.0)))
     }
 
     /// Offers a service: a future of its calls.
     fn service<'py>(&self, py: Python<'py>, name: &str, limit: usize) -> PyResult<Bound<'py, PyAny>> {
         let service = self.0.service(name).limit(limit);
+        let ending = MemberEnding::new(&self.0);
+
         future_or_exception(py, async move {
             let (calls, queue) = mpsc::unbounded_channel();
             let handler = move |received: Received| {
@@ -217,7 +222,7 @@ impl Cluster {
                 answer.given()
             };
             service.try_serve(handler).await?;
-            Ok(received(queue))
+            Ok(received(queue, ending))
         })
     }
 
@@ -250,7 +255,7 @@ impl Cluster {
     fn subscribe<'py>(&self, py: Python<'py>, topic: String) -> PyResult<Bound<'py, PyAny>> {
         self.0.future(py, |cluster| async move {
             let messages = Arc::new(Mutex::new(cluster.subscribe(&topic).await?));
-            Ok(Arrivals::new(messages, async |messages| {
+            Ok(MemberEnding::new(&cluster).arrivals(messages, async |messages| {
                 let mut messages = messages.lock().await;
                 match messages.next().await {
                     Some(message) => {
@@ -311,7 +316,7 @@ impl Cluster {
         self.0.future(py, |cluster| async move {
             let (steps, queue) = mpsc::unbounded_channel();
             cluster.participant(&name, Participant::new(steps, &unfinished)?).await?;
-            Ok(received(queue))
+            Ok(received(queue, MemberEnding::new(&cluster)))
         })
     }
 
@@ -352,7 +357,7 @@ impl Cluster {
 
     /// Changes of the shared state: how many were missed so far, the key, and its value if it was not deleted.
     fn state_changes(&self) -> Arrivals {
-        Arrivals::new(Arc::new(Mutex::new(self.0.state().changes())), async |changes| {
+        MemberEnding::new(&self.0).arrivals(Arc::new(Mutex::new(self.0.state().changes())), async |changes| {
             let mut changes = changes.lock().await;
             match changes.next().await {
                 Some((key, value)) => arrival((changes.missed(), key, value.map(Vec::from))),

@@ -34,6 +34,8 @@ pub(crate) struct Exception {
     pub(crate) close_reason: Option<CloseReason>,
     /// If this is not set, the default of the class applies.
     pub(crate) is_transient: Option<bool>,
+    /// See [`Failure::is_unexpected`].
+    pub(crate) is_unexpected: bool,
     /// Further attributes.
     pub(crate) numbers: Vec<(&'static str, u64)>,
 }
@@ -48,6 +50,7 @@ impl Exception {
             text: text.to_string(),
             close_reason: None,
             is_transient: None,
+            is_unexpected: false,
             numbers: Vec::new(),
         }
     }
@@ -63,6 +66,9 @@ impl Exception {
         }
         if let Some(is_transient) = self.is_transient {
             instance.setattr("is_transient", is_transient)?;
+        }
+        if self.is_unexpected {
+            instance.setattr("_is_unexpected", true)?;
         }
         for (name, number) in self.numbers {
             instance.setattr(name, number)?;
@@ -84,7 +90,9 @@ impl<'py> IntoPyObject<'py> for Exception {
 }
 
 impl From<Failure> for Exception {
-    fn from(Failure { kind, code, detail, text, close_reason, is_transient, io_kind }: Failure) -> Self {
+    fn from(failure: Failure) -> Self {
+        let Failure { kind, code, detail, text, close_reason, is_transient, is_unexpected, io_kind } =
+            failure;
         let class = io_kind.map_or(class(kind), |io_kind| socket_class(kind, io_kind));
         Self {
             class,
@@ -93,6 +101,7 @@ impl From<Failure> for Exception {
             text,
             close_reason,
             is_transient: Some(is_transient),
+            is_unexpected,
             numbers: Vec::new(),
         }
     }

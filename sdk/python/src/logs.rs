@@ -9,6 +9,7 @@ mod settings;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use meetpoint::logs::{self, LogError, NewEntry, Refusal};
+use meetpoint_bindings::Ending;
 use pyo3::prelude::*;
 
 use crate::futures::{Exception, Handle};
@@ -36,18 +37,20 @@ impl From<LogError> for Exception {
 
 /// One log.
 #[pyclass(frozen)]
-pub(crate) struct Log(logs::Log);
+pub(crate) struct Log(logs::Log, Ending);
 
 impl Log {
     pub(crate) async fn open(
         logs: logs::Logs,
+        ending: Ending,
         name: String,
         settings: Option<Settings>,
     ) -> Result<Self, Exception> {
-        Ok(Self(match settings {
+        let log = match settings {
             Some(settings) => logs.open_with(&name, settings.try_into()?).await?,
             None => logs.open(&name).await?,
-        }))
+        };
+        Ok(Self(log, ending))
     }
 }
 
@@ -83,12 +86,13 @@ impl Log {
 
     /// A future of the entries from a number on, or of the new ones.
     fn read<'py>(&self, py: Python<'py>, first: Option<u64>, follow: bool) -> PyResult<Bound<'py, PyAny>> {
+        let ending = self.1.clone();
         self.0.future(py, |log| async move {
             let reader = match first {
                 Some(number) => log.read_from(number).await?,
                 None => log.read_new().await?,
             };
-            Ok(readers::batches(reader, follow))
+            Ok(readers::batches(reader, follow, ending))
         })
     }
 
@@ -100,12 +104,13 @@ impl Log {
         settings: Option<GroupSettings>,
         prefetch: u32,
     ) -> PyResult<Bound<'py, PyAny>> {
+        let ending = self.1.clone();
         self.0.future(py, |log| async move {
             let group = match settings {
                 Some(settings) => log.group_with(&name, settings.try_into()?).await?,
                 None => log.group(&name).await?,
             };
-            Ok(readers::jobs(group.prefetch(prefetch)))
+            Ok(readers::jobs(group.prefetch(prefetch), ending))
         })
     }
 

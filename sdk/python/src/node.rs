@@ -136,7 +136,7 @@ impl Endpoint {
 
     /// The connections of peers.
     fn connections(&self) -> Arrivals {
-        Arrivals::new(self.0.clone(), async |endpoint| match endpoint.accept().await {
+        Arrivals::new(self.0.clone(), async |endpoint| match endpoint.accept().await? {
             Some(connection) => arrival(Connection(connection)),
             None => Ok(None),
         })
@@ -154,11 +154,31 @@ impl Endpoint {
         })
     }
 
+    /// The node's state, as JSON.
+    fn state(&self) -> String {
+        self.0.state().to_string()
+    }
+
+    /// The current state and its changes, each as a tuple that contains JSON.
+    fn states(&self) -> Arrivals {
+        Arrivals::new(Arc::new(self.0.states()), async |states| match states.next().await {
+            Some(state) => arrival((state.to_string(),)),
+            None => Ok(None),
+        })
+    }
+
+    fn wait_until_upgraded(&self) -> Operation {
+        let upgraded = self.0.wait_until_upgraded();
+        Operation::new(async move { Ok(upgraded.await?.to_string()) })
+    }
+
     fn room(&self, name: String, metadata: BTreeMap<String, String>) -> Operation {
         let node = Arc::clone(&self.0.node);
+        let ending = self.0.ending.clone();
+
         Operation::new(async move {
             let room = node.room_with(&name, metadata).await?;
-            Ok(Room { room: Arc::new(bindings::Room::new(room)), node: Arc::downgrade(&node) })
+            Ok(Room { room: Arc::new(bindings::Room::new(room, ending)), node: Arc::downgrade(&node) })
         })
     }
 
@@ -177,7 +197,7 @@ impl Endpoint {
         name: String,
         settings: Option<Settings>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        future_or_exception(py, Log::open(self.0.node.logs(), name, settings))
+        future_or_exception(py, Log::open(self.0.node.logs(), self.0.ending.clone(), name, settings))
     }
 
     /// A future of the state of all logs, as JSON.

@@ -24,7 +24,7 @@ pub(crate) fn fields(member: RoomMember) -> Fields {
 fn event(next: Result<(bool, RoomMember), Failure>) -> Result<Option<(bool, Fields)>, Failure> {
     match next {
         Ok((joined, member)) => Ok(Some((joined, fields(member)))),
-        Err(failure) if failure.kind == Kind::NodeEnded => Ok(None),
+        Err(failure) if failure.kind == Kind::NodeEnded && !failure.is_unexpected => Ok(None),
         Err(failure) => Err(failure),
     }
 }

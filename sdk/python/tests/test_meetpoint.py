@@ -10,6 +10,7 @@ import sys
 import unittest
 from asyncio import IncompleteReadError
 from collections.abc import Awaitable
+from pathlib import Path
 from typing import Callable
 
 import meetpoint
@@ -377,6 +378,14 @@ class LastBytes(Pair):
             await send.write(b"more")
         await self.alice.leave()
         self.assertRegex(self.alice.undelivered[0], "bob may not have received .* enough")
+
+
+class OwnServer(unittest.TestCase):
+    def test_the_state_and_the_serving_loops(self):
+        here = Path(__file__).resolve().parent
+        binary = Path(os.environ["C_LIBRARY"]).with_name("meetpoint")
+        wrapper = here / "../../bindings/tests/with-own-server"
+        subprocess.run([wrapper, binary, sys.executable, "-B", here / "test_state.py"], check=True)
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint::RoomMember;
-use meetpoint_bindings::{Endpoint, Failure, Kind, Room};
+use meetpoint_bindings::{Ending, Endpoint, Failure, Kind, Room};
 use meetpoint_testing::TestServer;
 use tokio::time::timeout;
 
@@ -23,7 +23,7 @@ async fn concurrent_readers_of_a_room_get_every_event() {
     let alice = server.node("alice").await.unwrap();
     let bob = server.node("bob").await.unwrap();
     let carol = server.node("carol").await.unwrap();
-    let room = Arc::new(Room::new(alice.room("lobby").await.unwrap()));
+    let room = Arc::new(Room::new(alice.room("lobby").await.unwrap(), Ending::new(&alice)));
 
     let _bobs_room = bob.room("lobby").await.unwrap();
     assert_eq!(describe(room.events().next()).await, "+bob");

@@ -24,11 +24,11 @@ const chat = room.channel('chat');
 
 view.enable(sendMessage, (file) => sendFile(files, room.members, file));
 setInterval(() => view.showPeers(room.members, paths), REFRESH_INTERVAL_MS);
-receiveMessages();
 reportMissedMessages();
-receiveFiles(files);
-watchRoom();
 watchServer();
+Promise.all([receiveMessages(), receiveFiles(files), watchRoom()]).catch((error) => {
+  view.showNotice(`${error.message}. Reload the page to join again.`);
+});
 
 /** @param {string} text */
 async function sendMessage(text) {
@@ -60,7 +60,6 @@ async function watchServer() {
   for await (const event of node.events()) {
     if (event.type === 'joined') view.showStatus('online');
     if (event.type === 'disconnected') view.showStatus('reconnecting');
-    if (event.type === 'rejected') view.showNotice(`${event.hint}. Reload the page to join again.`);
   }
   view.showStatus('offline');
 }

@@ -13,7 +13,7 @@ export class Paths {
   /** @param {Protocol} protocol */
   constructor(protocol) {
     this.#protocol = protocol;
-    this.#accept();
+    this.#accept().catch(console.warn);
   }
 
   /** @param {RoomMember} member */

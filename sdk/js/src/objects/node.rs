@@ -1,17 +1,17 @@
-//! The methods of nodes, protocols, listeners and event subscriptions.
+//! The methods of nodes, protocols, listeners, and subscriptions to events and states.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use meetpoint::Events;
-use meetpoint_bindings::{Endpoint, Failure, Listener, events};
+use meetpoint_bindings::{Endpoint, Failure, Listener, States, events};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use super::connection::{export_connection, export_stream};
 use super::{in_background, room};
-use crate::call::{Call, Object, Outcome, value};
+use crate::call::{Call, Object, Outcome, error_fields, value};
 
 /// Longer timeouts are shortened to a year, so that their deadlines cannot overflow.
 const MAX_TIMEOUT_MS: f64 = 365.0 * 24.0 * 3600.0 * 1000.0;
@@ -27,17 +27,20 @@ impl Object for Endpoint {
                 "membership" => value(node.membership()),
                 "explain" => value(node.explain(call.argument::<&str>(0, "peer")?)),
                 "events" => value(call.export(Subscription(Mutex::new(node.events())))),
+                "state" => value(self.state()),
+                "states" => value(call.export(self.states())),
+                "wait_until_upgraded" => value(self.wait_until_upgraded().await?),
                 "protocol" => value(call.export(self.protocol(call.argument(0, "protocol")?)?)),
                 "connect" => connect(&self, &call).await,
                 "accept" => {
-                    value(self.accept().await.map(|accepted| export_connection(&call, &self, &accepted)))
+                    value(self.accept().await?.map(|accepted| export_connection(&call, &self, &accepted)))
                 }
                 "dial" => dial(&self, &call).await,
                 "listen" => {
                     let listener = self.listen(call.argument(0, "service")?)?;
                     value(call.export(Service { listener, endpoint: self }))
                 }
-                "room" => room::enter(node, &call).await,
+                "room" => room::enter(&self, &call).await,
                 _ => lifecycle(&self, &call).await,
             }
         })
@@ -58,6 +61,7 @@ async fn lifecycle(endpoint: &Endpoint, call: &Call) -> Outcome {
             // `ended` only reports that the shutdown has begun.
             endpoint.node.ended().await;
             endpoint.leave().await;
+            return value(endpoint.ending.check().err().as_ref().map(error_fields));
         }
         _ => return Err(call.unknown_method()),
     }
@@ -110,6 +114,17 @@ impl Object for Service {
         Box::pin(async move {
             match call.method.as_str() {
                 "accept" => value(export_stream(&call, &self.endpoint, self.listener.accept().await?)),
+                _ => Err(call.unknown_method()),
+            }
+        })
+    }
+}
+
+impl Object for States {
+    fn call(self: Arc<Self>, call: Call) -> BoxFuture<'static, Outcome> {
+        Box::pin(async move {
+            match call.method.as_str() {
+                "next" => value(self.next().await),
                 _ => Err(call.unknown_method()),
             }
         })

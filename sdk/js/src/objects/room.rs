@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use meetpoint::{Node, RoomError, RoomMember};
-use meetpoint_bindings::{Failure, Kind, Room, RoomEvents};
+use meetpoint::{RoomError, RoomMember};
+use meetpoint_bindings::{Endpoint, Failure, Kind, Room, RoomEvents};
 use serde_json::{Value, json};
 
 use crate::call::{Call, Object, Outcome, value};
 
-pub(super) async fn enter(node: &Node, call: &Call) -> Outcome {
+pub(super) async fn enter(endpoint: &Endpoint, call: &Call) -> Outcome {
     let name: &str = call.argument(0, "room")?;
     let metadata: BTreeMap<String, String> = call.argument(1, "metadata")?;
 
-    match node.room_with(name, metadata).await {
-        Ok(room) => value(call.export(Room::new(room))),
+    match endpoint.node.room_with(name, metadata).await {
+        Ok(room) => value(call.export(Room::new(room, endpoint.ending.clone()))),
         Err(RoomError::InUse) => Err(Failure::new(
             Kind::Argument,
             format_args!(

@@ -117,6 +117,25 @@ export default {
     await fails(() => node.listen("late"), { kind: "node_ended" });
   },
 
+  async "the state follows an outage and a shutdown"({ join }) {
+    const node = await join();
+    const states = node.states();
+    const { value: first } = await states.next();
+    equal([first.server, first.reason], ["connected", null]);
+    equal(Object.keys(first).sort(), ["isUpgraded", "nat", "network", "publicAddress", "reachability", "reason", "server"]);
+
+    await node.suspend();
+    const away = await find(states, ({ server }) => server === "disconnected");
+    check(away.reason && !away.isUpgraded, JSON.stringify(away));
+    await aborts((options) => node.waitUntilUpgraded(options));
+    await aborts((options) => collect(node.states(options)));
+
+    await Promise.all([fails(node.waitUntilUpgraded(), { kind: "node_ended", code: null }), node.leave()]);
+    equal([node.state.server, node.state.reason], ["ended", "the node has left the cluster"]);
+    equal([(await collect(states)).at(-1), await collect(node.states())], [node.state, [node.state]]);
+    equal((await collect(node.events())).at(-1), { type: "left" });
+  },
+
   async "a stream survives suspend and resume"({ join, bob }) {
     const node = await join({ pathLossTimeout: 180_000 });
     const [near, far] = await streamPair(node, bob);

@@ -8,6 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::FutureExt as _;
 use meetpoint::logs::{self, Entry, Group, LogError, Reader};
+use meetpoint_bindings::Ending;
 use parking_lot::Mutex;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
@@ -29,10 +30,14 @@ fn fields(entry: &Entry) -> (u64, f64, Option<&str>, &[u8]) {
 }
 
 /// Batches: the reader's age, and a list of entries that may end with an exception. An empty list is the end.
-pub(super) fn batches(reader: Reader, follow: bool) -> Arrivals {
-    Arrivals::new(Arc::new(Turn::new(reader)), move |reader: Arc<Turn<Reader>>| async move {
+pub(super) fn batches(reader: Reader, follow: bool, ending: Ending) -> Arrivals {
+    Arrivals::new((Arc::new(Turn::new(reader)), ending), move |(reader, ending)| async move {
         let mut reader = reader.lock().await;
         let batch = batch(&mut reader, follow).await;
+        if follow && batch.is_empty() {
+            ending.check()?;
+        }
+
         let age = reader.age().map(|age| age.as_secs_f64());
         let make: Make = Box::new(move |py| {
             let items = batch.into_iter().map(|item| match item {
@@ -67,11 +72,11 @@ async fn next(reader: &mut Reader, follow: bool) -> Option<Result<Entry, LogErro
     }
 }
 
-/// The fields of `Job` in Python. They end with the node.
-pub(super) fn jobs(group: Group) -> Arrivals {
-    Arrivals::new(Arc::new(Turn::new(group)), async |group| {
+/// The fields of `Job` in Python. They end when the node leaves.
+pub(super) fn jobs(group: Group, ending: Ending) -> Arrivals {
+    Arrivals::new((Arc::new(Turn::new(group)), ending), async |(group, ending)| {
         let job = match group.lock().await.next().await {
-            Err(LogError::NodeEnded) => return Ok(None),
+            Err(LogError::NodeEnded) => return ending.check().map(|()| None),
             job => job,
         };
         let make: Make = Box::new(move |py| {
