@@ -5,7 +5,7 @@
 use std::error::Error;
 
 use meetpoint::messages::Channel;
-use meetpoint::{Connection, Node, Protocol, Room};
+use meetpoint::{Connection, Node, Protocol, Room, ServerState};
 use tokio::io;
 
 type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
@@ -25,7 +25,12 @@ async fn main() -> Outcome {
     let mut lobby = node.room("lobby").await?;
     let chat = lobby.channel("chat")?;
     println!("{name} is in the lobby");
-    respond(&mut lobby, &chat).await
+    let outcome = respond(&mut lobby, &chat).await;
+
+    if let ServerState::Ended { reason } = &node.state().borrow().server {
+        return Err(reason.as_str().into());
+    }
+    outcome
 }
 
 /// Greets each page, and responds to its messages.

@@ -14,7 +14,7 @@ use std::error::Error;
 use std::fs::File;
 use std::io::{Read, Write};
 
-use meetpoint::{Connection, Node, PathKind};
+use meetpoint::{Connection, Node, PathKind, ServerState};
 
 /// Read and written at once.
 const CHUNK_LEN: usize = 64 * 1024;
@@ -70,6 +70,10 @@ async fn receive(node: &Node) -> Result<()> {
                 eprintln!("failed to receive from {}: {error}", connection.peer());
             }
         });
+    }
+
+    if let ServerState::Ended { reason } = &node.state().borrow().server {
+        return Err(reason.as_str().into());
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ use axum::routing::get;
 use http_body_util::BodyExt as _;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use meetpoint::{Node, PeerIdentity};
+use meetpoint::{Node, PeerIdentity, ServerState};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -28,6 +28,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     match args.next() {
         Some(uri) => fetch(&node, &uri).await?,
         None => serve(&node).await?,
+    }
+
+    // The node also shuts down if the server rejects it.
+    if let ServerState::Ended { reason } = &node.state().borrow().server {
+        return Err(reason.as_str().into());
     }
     node.leave().await;
     Ok(())

@@ -22,8 +22,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fs};
 
-use meetpoint::Node;
 use meetpoint::directory::{Content, Directory, RareBlock, Rarity};
+use meetpoint::{Node, ServerState};
 
 /// Nodes that hear of a rare file wait for up to this time, each for another one, so that not all of them copy it.
 const MAX_PAUSE_MS: u64 = 3_000;
@@ -54,8 +54,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     directory.flush().await?;
     println!("sharing {folder}; press Ctrl-C to stop");
     tokio::select! {
+        biased;
+        () = node.ended() => {}
         ended = tokio::signal::ctrl_c() => ended?,
         failed = keep_copies(&directory, Path::new(folder)), if is_keeping => failed?,
+    }
+
+    if let ServerState::Ended { reason } = &node.state().borrow().server {
+        return Err(reason.as_str().into());
     }
     node.leave().await;
     Ok(())

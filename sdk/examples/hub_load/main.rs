@@ -15,7 +15,7 @@ mod workload;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{env, process};
 
-use meetpoint::{Builder, Connection, Node, NodeKey, PathKind};
+use meetpoint::{Builder, Connection, Node, NodeKey, PathKind, ServerState};
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -43,6 +43,10 @@ async fn start_hub() -> Outcome<Node> {
 async fn serve(hub: &Node) {
     while let Some(connection) = hub.accept().await {
         tokio::spawn(workload::respond(connection));
+    }
+
+    if let ServerState::Ended { reason } = &hub.state().borrow().server {
+        eprintln!("{reason}");
     }
 }
 
