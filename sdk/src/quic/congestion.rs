@@ -251,7 +251,7 @@ impl Controller for PathController {
             self.signals.extra_window.store(0, Relaxed);
             self.slow_start = self.slow_start.map(|_| SlowStart::default());
         }
-        self.stale_rtt.on_ack(now - sent, rtt.get());
+        self.stale_rtt.on_ack(sent, rtt.get());
         self.handshake.on_ack(bytes);
         self.loss.acknowledged += bytes;
         self.signals.delivery.on_ack(bytes);
@@ -279,7 +279,7 @@ impl Controller for PathController {
 
         self.in_flight = in_flight;
         self.handshake.on_end_acks(in_flight);
-        self.stale_rtt.on_end_acks();
+        self.stale_rtt.on_end_acks(now);
 
         let is_inflated = self.stale_rtt.is_inflated();
         if !self.signals.is_rtt_inflated.swap(is_inflated, Relaxed) && is_inflated {

@@ -7,7 +7,7 @@
 //! this module restores the sending rate by inflating the congestion window by the same factor as
 //! the estimate.
 
-use std::time::Duration;
+use web_time::{Duration, Instant};
 
 /// A sample is stale if it exceeds the estimate by this factor and by [`STALE_MARGIN`]. A queue does
 /// not grow that much between two acknowledgements.
@@ -20,8 +20,8 @@ const MAX_SCALED_WINDOW: u64 = 1 << 31;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct StaleRtt {
-    /// The newest packet's round trip in the current acknowledgement, and quinn's estimate before it.
-    pending: Option<(Duration, Duration)>,
+    /// When the newest packet in the current acknowledgement was sent, and quinn's estimate before it.
+    pending: Option<(Instant, Duration)>,
     inflated: Option<Inflated>,
 }
 
@@ -29,17 +29,20 @@ pub(super) struct StaleRtt {
 struct Inflated {
     estimate: Duration,
     actual: Duration,
+    /// When the outage ended. All packets that were sent earlier may have been delayed by it.
+    since: Instant,
 }
 
 impl StaleRtt {
     /// Records an acknowledged packet. quinn reports the packets of an acknowledgement in order.
-    pub(super) fn on_ack(&mut self, sample: Duration, estimate: Duration) {
-        self.pending = Some((sample, estimate));
+    pub(super) fn on_ack(&mut self, sent: Instant, estimate: Duration) {
+        self.pending = Some((sent, estimate));
     }
 
     /// Predicts the estimate that quinn is about to compute (RFC 9002, section 5.3).
-    pub(super) fn on_end_acks(&mut self) {
-        let Some((sample, estimate)) = self.pending.take() else { return };
+    pub(super) fn on_end_acks(&mut self, now: Instant) {
+        let Some((sent, estimate)) = self.pending.take() else { return };
+        let sample = now - sent;
         let known = self.inflated.map_or(estimate, |inflated| inflated.actual);
         let is_stale = sample > known * STALE_FACTOR + STALE_MARGIN;
         if !is_stale && self.inflated.is_none() {
@@ -48,9 +51,15 @@ impl StaleRtt {
 
         let actual = if is_stale { known } else { sample }.max(MIN_ASSUMED_RTT);
         let estimate = (estimate * 7 + sample) / 8;
-        // Samples that are all equally long come from a slow path, and not from an outage.
-        let is_inflated = estimate > actual * 2 && (!is_stale || estimate < sample / 2);
-        self.inflated = is_inflated.then_some(Inflated { estimate, actual });
+
+        // One outage can delay many acknowledgements equally, such as those that a frozen process
+        // finds in its socket. Only a packet that was sent afterward shows that the path is slow.
+        let same_outage = self.inflated.map(|inflated| inflated.since).filter(|since| sent < *since);
+        let is_slow_path = is_stale && same_outage.is_none() && (sample / 2..sample * 2).contains(&estimate);
+
+        let is_inflated = estimate > actual * 2 && !is_slow_path;
+        self.inflated =
+            is_inflated.then_some(Inflated { estimate, actual, since: same_outage.unwrap_or(now) });
     }
 
     pub(super) fn is_inflated(&self) -> bool {
@@ -59,7 +68,7 @@ impl StaleRtt {
 
     /// Returns the window with which quinn sends `window` bytes per actual round trip.
     pub(super) fn scale(&self, window: u64) -> u64 {
-        let Some(Inflated { estimate, actual }) = self.inflated else { return window };
+        let Some(Inflated { estimate, actual, .. }) = self.inflated else { return window };
         let factor = u64::try_from(estimate.as_millis() / actual.as_millis()).unwrap_or(u64::MAX);
 
         window.saturating_mul(factor).min(MAX_SCALED_WINDOW).max(window)
@@ -70,17 +79,32 @@ impl StaleRtt {
 mod tests {
     use super::*;
 
-    /// Returns the factor of the window after each sample, starting from an estimate of 20 ms.
+    /// Returns the factor of the window after each sample, starting from an estimate of 20 ms. Each
+    /// packet is sent when the previous one is acknowledged.
     fn factors(samples_ms: impl IntoIterator<Item = u64>) -> Vec<u64> {
+        let mut now_ms = 0;
+        factors_of_packets(samples_ms.into_iter().map(|sample_ms| {
+            now_ms += sample_ms;
+            (now_ms - sample_ms, now_ms)
+        }))
+    }
+
+    /// Like [`factors`], given the times at which each packet is sent and acknowledged.
+    fn factors_of_packets(times_ms: impl IntoIterator<Item = (u64, u64)>) -> Vec<u64> {
+        let start = Instant::now();
         let mut stale = StaleRtt::default();
         let mut estimate = Duration::from_millis(20);
-        let factor = |sample| {
-            stale.on_ack(sample, estimate);
-            stale.on_end_acks();
-            estimate = (estimate * 7 + sample) / 8;
+
+        let factor = |(sent_ms, acknowledged_ms)| {
+            let sent = start + Duration::from_millis(sent_ms);
+            let now = start + Duration::from_millis(acknowledged_ms);
+            stale.on_ack(sent, estimate);
+            stale.on_end_acks(now);
+
+            estimate = (estimate * 7 + (now - sent)) / 8;
             stale.scale(1)
         };
-        samples_ms.into_iter().map(Duration::from_millis).map(factor).collect()
+        times_ms.into_iter().map(factor).collect()
     }
 
     #[test]
@@ -89,6 +113,15 @@ mod tests {
         assert_eq!(factors[..2], [100, 87]);
         assert!(factors.is_sorted_by(|earlier, later| earlier >= later));
         assert_eq!(factors[40], 1);
+    }
+
+    #[test]
+    fn many_acknowledgements_that_one_pause_has_delayed_are_not_a_slow_path() {
+        let delayed = (0..20).map(|number| (number, 20_000 + number));
+        let slow_probe = (20_100, 22_100);
+
+        let factors = factors_of_packets(delayed.chain([slow_probe]));
+        assert!(factors.iter().all(|factor| *factor > 1), "{factors:?}");
     }
 
     #[test]
