@@ -10,16 +10,37 @@ use crate::socket::paths::Route;
 /// A stranger's address on the way: what `a` sends to the first address reaches `b` from the
 /// second, and the other way round. Long packets are cut, and so lost.
 pub(super) async fn forwarder(a: SocketAddr, b: SocketAddr) -> (SocketAddr, SocketAddr) {
+    gated_forwarder(a, b, Gate::default(), Gate::default()).await
+}
+
+/// The number of packets that one direction of a forwarder drops next. It holds all packets while
+/// this is locked.
+type Gate = Arc<tokio::sync::Mutex<usize>>;
+
+/// Like [`forwarder`], with a gate for the packets of each node.
+async fn gated_forwarder(
+    a: SocketAddr,
+    b: SocketAddr,
+    from_a: Gate,
+    from_b: Gate,
+) -> (SocketAddr, SocketAddr) {
     let towards_a = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
     let towards_b = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
     let addrs = (towards_a.local_addr().unwrap(), towards_b.local_addr().unwrap());
-    for (from, to, remote) in
-        [(Arc::clone(&towards_a), Arc::clone(&towards_b), b), (Arc::clone(&towards_b), towards_a, a)]
-    {
+
+    for (from, to, remote, gate) in [
+        (Arc::clone(&towards_a), Arc::clone(&towards_b), b, from_a),
+        (Arc::clone(&towards_b), towards_a, a, from_b),
+    ] {
         tokio::spawn(async move {
             let mut buffer = [0; 2048];
             while let Ok(len) = from.recv(&mut buffer).await {
-                let _ = to.send_to(&buffer[..len], remote).await;
+                let mut drops = gate.lock().await;
+                if *drops > 0 {
+                    *drops -= 1;
+                } else {
+                    let _ = to.send_to(&buffer[..len], remote).await;
+                }
             }
         });
     }
@@ -164,6 +185,45 @@ async fn a_transfer_recovers_when_the_two_sides_regain_the_path_at_different_tim
     let received = timeout(Duration::from_secs(10), recv.read_to_end(2 << 20)).await.unwrap().unwrap();
     assert_eq!(received.len(), 6 + (1 << 20));
     wait_until("the estimate is corrected", || !signals.is_rtt_inflated()).await;
+}
+
+/// A frozen process sends nothing, and reads an acknowledgment only after the pause. Unless its
+/// round-trip estimate is corrected, the next loss then takes longer to repair than the pause lasted.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_recovers_when_a_packet_is_lost_after_a_pause() {
+    const PAUSE: Duration = Duration::from_secs(5);
+
+    let a = Node::new(1);
+    let mut b = Node::new(2);
+    let from_a = Gate::default();
+    let from_b = Gate::default();
+    let (of_b, of_a) = gated_forwarder(a.addr(), b.addr(), Arc::clone(&from_a), Arc::clone(&from_b)).await;
+    introduce(&a, &b);
+    a.path(b.id, of_b);
+    b.path(a.id, of_a);
+
+    let (ab, ba) = connect(&a, &mut b).await;
+    let _watch = a.quic.watch(b.id, &ab);
+    echo_between(&ab, &ba, b"the handshake is complete", |_| ()).await;
+
+    let held = from_b.lock().await;
+    let mut send = ab.open_uni().await.unwrap();
+    send.write_all(b"before").await.unwrap();
+    let mut recv = ba.accept_uni().await.unwrap();
+    *from_a.lock().await = usize::MAX;
+    sleep(PAUSE).await;
+
+    // The estimate is inflated while packets are still dropped, so that no probe corrects it early.
+    drop(held);
+    wait_until("the pause counts as a round trip", || ab.rtt() > PAUSE / 10).await;
+    let dropped = *from_a.lock().await;
+    send.write_all(b"after").await.unwrap();
+    send.finish().unwrap();
+    wait_until("a packet is lost", || from_a.try_lock().is_ok_and(|drops| *drops < dropped)).await;
+    *from_a.lock().await = 0;
+
+    let received = timeout(PAUSE / 2, recv.read_to_end(64)).await.expect("the loss is repaired promptly");
+    assert_eq!(received.unwrap(), b"beforeafter");
 }
 
 #[tokio::test]
