@@ -44,6 +44,12 @@ impl Agent {
             Urgency::Idle
         };
 
+        // The server cannot introduce the node until it has been observed again, so the pause between
+        // two STUN requests would prolong an outage of UDP.
+        if urgency == Urgency::Urgent && self.nat.is_udp_blocked() {
+            self.nat.suspect(now);
+        }
+
         self.control.set_urgency(&mut self.env, now, urgency);
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meetpoint_agent::{BackoffConfig, Config, Ended, Event, Input, Output};
+use meetpoint_agent::{BackoffConfig, Config, Ended, Event, Input, Output, Socket};
 use meetpoint_proto::wire::{PeerInfo, Refusal, ServerMessage};
 use meetpoint_proto::{Code, Evidence, NetworkClass, NodeId};
 
@@ -81,6 +81,22 @@ fn a_member_without_udp_backs_off_and_can_give_up() {
         rig.advance(6 * SECOND);
     }
     panic!("the node has not given up");
+}
+
+#[test]
+fn a_node_without_udp_only_pauses_its_stun_requests_while_nothing_is_waiting() {
+    let requests = |rig: &Rig| rig.sent.iter().filter(|(socket, ..)| *socket == Socket::Main).count();
+    let mut rig = Rig::new(1);
+    rig.join_with(|welcome| welcome.stun = Some(Rig::stun_access()));
+    rig.advance(5 * SECOND);
+
+    let before = requests(&rig);
+    rig.advance(SECOND);
+    assert_eq!(requests(&rig), before);
+
+    rig.input(Input::Connect { request: 1, peer: "node-2".to_owned(), wait: false });
+    rig.advance(SECOND);
+    assert!(requests(&rig) > before);
 }
 
 fn peer(id: u8, name: &str) -> PeerInfo {
