@@ -50,11 +50,25 @@ pub(crate) async fn report(mut events: Events, login: &Login) -> Infallible {
 async fn outage(events: &mut Events, login: &Login, mut refusal: Option<Refusal>) -> Option<(String, bool)> {
     let mut reported: Option<Cause> = None;
     let mut next_probe = Instant::now() + REPORT_AFTER;
+    // A node that has failed a check of its network can join, but may then be rejected again.
+    let mut checking_server = None;
+
     loop {
         tokio::select! {
             event = events.next() => match event? {
-                Event::Joined { server, .. } => return Some((server, reported.is_some())),
-                Event::Disconnected { refusal: newest, .. } => refusal = newest,
+                Event::Joined { server, .. } => {
+                    if !refusal.as_ref().is_some_and(|refusal| refusal.code.is_network_check()) {
+                        return Some((server, reported.is_some()));
+                    }
+                    checking_server = Some(server);
+                }
+                Event::Classified(_) if checking_server.is_some() => {
+                    return checking_server.map(|server| (server, reported.is_some()));
+                }
+                Event::Disconnected { refusal: newest, .. } => {
+                    refusal = newest;
+                    checking_server = None;
+                }
                 _ => {}
             },
             () = sleep_until(next_probe.into()) => {
