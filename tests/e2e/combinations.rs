@@ -39,7 +39,10 @@ use pace::Pace;
 use runner::{Runner, variable};
 
 /// The cases of `tests/run --all`. They include each deployment and each node network.
-const SUBSET: [&str; 7] = [
+const SUBSET: [&str; 9] = [
+    "readme/nat/block-udp-and-restart-server-20s",
+    // A stall would last about as long as the pause, which must therefore exceed the allowance.
+    "readme/container/freeze-node-35s",
     "public/nat/block-udp-node-20s",
     "own-address/no-udp/kill-server-20s",
     "one-seed/symmetric/power-off-seed-45s",
@@ -49,11 +52,11 @@ const SUBSET: [&str; 7] = [
     "nginx/proxy/stop-nginx-2s",
 ];
 
-/// The same for pages.
+/// The same for pages, which need a deployment with a relay.
 const PAGE_SUBSET: [&str; 7] = [
     "firefox:public/nat/block-udp-node-20s",
     "chromium:own-address/no-udp/kill-server-5s",
-    "chromium:one-seed/nat/kill-seed-5s",
+    "chromium:one-seed/container/kill-seed-5s",
     "chromium:two-seeds/port-443/kill-seed-20s",
     "chromium:replicated/nat64/kill-leader-5s",
     "chromium:shared-ports/symmetric/kill-follower-5s",
@@ -132,8 +135,10 @@ fn random() {
 
 #[test]
 fn the_subsets_include_each_deployment_and_each_network() {
-    for cases in [SUBSET.map(parse), PAGE_SUBSET.map(parse)] {
-        for deployment in &deployments::DEPLOYMENTS {
+    for (names, needs_relay) in [(SUBSET.as_slice(), false), (PAGE_SUBSET.as_slice(), true)] {
+        let cases: Vec<Case> = names.iter().copied().map(parse).collect();
+
+        for deployment in deployments::DEPLOYMENTS.iter().filter(|it| it.has_relay || !needs_relay) {
             assert!(cases.iter().any(|case| case.deployment.name == deployment.name), "{}", deployment.name);
         }
         for network in &networks::NETWORKS {

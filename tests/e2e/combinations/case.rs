@@ -63,7 +63,8 @@ impl Case {
     pub(crate) fn random(seed: u64) -> Self {
         let mut rng = SeededRng::new(seed);
         let deployment = rng.pick(&DEPLOYMENTS.each_ref());
-        let network = rng.pick(&NETWORKS.each_ref());
+        let networks: Vec<_> = NETWORKS.iter().filter(|network| deployment.supports(network)).collect();
+        let network = rng.pick(&networks);
         let possible: Vec<Event> = possible_events(deployment, network).collect();
 
         let next_event = |_| {
@@ -86,9 +87,15 @@ impl Case {
 
     /// Returns the same case with a page, if it is possible.
     fn in_browser(&self, browser: Browser) -> Option<Self> {
-        // Browsers only let a page use the interface of the default route.
-        let has_cable = self.events.iter().any(|event| event.action == Action::Cable);
-        (!has_cable).then(|| Self { browser: Some(browser), ..self.clone() })
+        // Browsers only let a page use the interface of the default route, and the nodes of a page
+        // have no process of their own to freeze. A page also starts each connection on the relay.
+        let is_possible = self.deployment.has_relay && !self.has(Action::Cable) && !self.has(Action::Freeze);
+
+        is_possible.then(|| Self { browser: Some(browser), ..self.clone() })
+    }
+
+    pub(crate) fn has(&self, action: Action) -> bool {
+        self.events.iter().any(|event| event.action == action)
     }
 
     /// The three pairs of factors that a case with one event covers.
@@ -214,4 +221,5 @@ fn a_name_replays_its_case() {
         assert_eq!(parsed.to_string(), case.to_string());
     }
     assert!(Case::parse("public/nat/kill-seed-20s").is_none(), "this deployment has no seed");
+    assert!(Case::parse("readme/no-udp/cut-node-2s").is_none(), "this network needs a relay");
 }

@@ -15,6 +15,15 @@ pub(crate) const BLOCK_BYTES: usize = 600;
 /// The time between two blocks of a busy connection.
 pub(crate) const BLOCK_INTERVAL: Duration = Duration::from_millis(250);
 
+/// How a busy connection sends its blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Traffic {
+    /// Blocks are sent whether or not their echoes arrive.
+    Stream,
+    /// Each block waits for the previous echo, so no later packet reveals that one was lost.
+    Requests,
+}
+
 pub(crate) struct Connection(Arc<Shared>);
 
 struct Shared {
@@ -47,13 +56,22 @@ impl Connection {
     }
 
     /// Sends blocks until the connection is dropped.
-    pub(crate) fn keep_busy(&self) {
+    pub(crate) fn keep_busy(&self, traffic: Traffic) {
         let writer = Arc::clone(&self.0);
         thread::spawn(move || {
-            while writer.send().is_some() {
+            while writer.failure.lock().is_none() {
+                let is_waiting = traffic == Traffic::Requests && writer.awaits_echo();
+                if !is_waiting && writer.send().is_none() {
+                    return;
+                }
                 thread::sleep(BLOCK_INTERVAL);
             }
         });
+    }
+
+    /// Returns whether a block has been sent, but has not come back yet.
+    pub(crate) fn awaits_echo(&self) -> bool {
+        self.0.awaits_echo()
     }
 
     /// Sends one block, and returns the time of its echo, or `None` if there is none by `deadline`.
@@ -94,6 +112,11 @@ impl Drop for Connection {
 }
 
 impl Shared {
+    fn awaits_echo(&self) -> bool {
+        let sent_blocks = *self.sent_blocks.lock();
+        sent_blocks > self.echoes.lock().len()
+    }
+
     /// Returns the number of the block that was sent.
     fn send(&self) -> Option<usize> {
         let mut sent_blocks = self.sent_blocks.lock();

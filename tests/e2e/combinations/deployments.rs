@@ -9,8 +9,9 @@ use meetpoint_test_support::binary::{meetpoint, request};
 use meetpoint_test_support::command::shell;
 use meetpoint_test_support::networks::{Site, WEBSOCKETS, enable_hairpinning, forward_ports};
 use parking_lot::Mutex;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::networks::Network;
 use super::program::{Program, wait_for};
 use super::record::Record;
 
@@ -18,6 +19,9 @@ use super::record::Record;
 pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(90);
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The HTTP port of a server that is started without flags.
+pub(crate) const DEFAULT_PORT: u16 = 8080;
 
 /// The file of `--config` in each server's directory. It is empty until a reload.
 pub(crate) const CONFIG_FILE: &str = "server.toml";
@@ -43,6 +47,7 @@ pub(crate) struct Deployment {
     pub(crate) is_in_office: bool,
     /// Whether nodes can reach STUN.
     pub(crate) has_udp: bool,
+    pub(crate) has_relay: bool,
     /// Starts everything that the peer needs to join.
     pub(crate) start: fn(&mut Infrastructure),
     /// Opens a private cluster to other networks, after the peer has joined.
@@ -54,14 +59,16 @@ const PUBLIC: Deployment = Deployment {
     roles: &[Role::Server],
     is_in_office: false,
     has_udp: true,
+    has_relay: true,
     start: public_server,
     publish: |_| {},
 };
 
 const PRIVATE: Deployment = Deployment { is_in_office: true, start: |it| private_server(it, ""), ..PUBLIC };
 
-pub(crate) static DEPLOYMENTS: [Deployment; 7] = [
+pub(crate) static DEPLOYMENTS: [Deployment; 8] = [
     PUBLIC,
+    Deployment { name: "readme", has_relay: false, publish: register_seed, ..PRIVATE },
     Deployment { name: "own-address", start: private_server_with_relay, publish: own_address, ..PRIVATE },
     Deployment {
         name: "one-seed",
@@ -105,6 +112,17 @@ impl Deployment {
     pub(crate) fn partner(&self) -> Option<Role> {
         self.roles.get(1).copied()
     }
+
+    /// Returns whether the guarantees apply to nodes in this network. Without a relay, they require
+    /// a direct path.
+    pub(crate) fn supports(&self, network: &Network) -> bool {
+        self.has_relay || network.allows_direct
+    }
+
+    /// Returns whether the cluster is only public because its one server runs with `--public`.
+    pub(crate) fn depends_on_public_flag(&self) -> bool {
+        !self.is_in_office && self.count(Role::Server) == 1
+    }
 }
 
 fn public_server(it: &mut Infrastructure) {
@@ -115,7 +133,20 @@ fn public_server(it: &mut Infrastructure) {
 
 fn private_server(it: &mut Infrastructure, flags: &str) {
     let host = it.lab.get_mut().host_behind(&mut it.office.gateway).expect("a host");
-    it.serve("server", &host, 8080, flags);
+    it.serve("server", &host, DEFAULT_PORT, flags);
+}
+
+/// Follows step 3 of the README, behind a router that does not support hairpinning.
+fn register_seed(it: &mut Infrastructure) {
+    let server = &it.components[0];
+    forward_ports(it.lab.get_mut(), &it.office.gateway, &server.program.host);
+
+    let ip = it.office.gateway.addr();
+    let seed = json!({ "host": ip, "port": DEFAULT_PORT }).to_string();
+    let (status, body) = server.request(&it.admin_token, "PUT", "/v1/clusters/default/seeds/main", &seed);
+    assert_eq!(status, 201, "failed to register the seed: {body}");
+
+    it.entry = format!("{ip}:{DEFAULT_PORT}");
 }
 
 /// A private server has no relay by default, and most node networks need one.

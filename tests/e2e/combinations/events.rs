@@ -1,7 +1,7 @@
 //! The things that happen to a running deployment, and what still works meanwhile.
 
-use std::fs;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use meetpoint_lab::Host;
 use meetpoint_test_support::command::shell;
@@ -9,10 +9,15 @@ use meetpoint_test_support::lab::{cut_line, restore_lines};
 use meetpoint_test_support::networks::link_privately;
 use nix::sys::signal::Signal;
 
-use super::deployments::{CONFIG_FILE, Component, DATA_DIRECTORY, Deployment, Role, SETUP_TIMEOUT};
+use super::deployments::{
+    CONFIG_FILE, Component, DATA_DIRECTORY, DEFAULT_PORT, Deployment, Role, SETUP_TIMEOUT,
+};
 use super::networks::Network;
-use super::program::wait_for;
+use super::program::{Program, wait_for};
 use super::world::{CABLE, World};
+
+/// The time in which a node sends a block, and retransmits it a few times if there is no response.
+const SEND_TIME: Duration = Duration::from_millis(300);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Action {
@@ -38,6 +43,13 @@ pub(crate) enum Action {
     BlockUdp,
     /// SIGKILL for the HTTP proxy of the node network, and a restart.
     KillProxy,
+    /// SIGSTOP for the node of the busy connection, and SIGCONT.
+    Freeze,
+    /// The router of the node network drops all UDP, and a restart of the server makes the nodes
+    /// rejoin meanwhile.
+    RestartWithoutUdp,
+    /// The server is restarted without `--public`, and then with it again.
+    StartPrivate,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -64,7 +76,7 @@ const fn event(action: Action, target: Target, seconds: u64) -> Event {
     Event { action, target, seconds }
 }
 
-pub(crate) const EVENTS: [Event; 25] = [
+pub(crate) const EVENTS: [Event; 28] = [
     event(Action::Stop, Target::Server, 2),
     event(Action::Stop, Target::Partner, 2),
     event(Action::Kill, Target::Server, 20),
@@ -90,14 +102,24 @@ pub(crate) const EVENTS: [Event; 25] = [
     event(Action::Cable, Target::Node, 0),
     event(Action::BlockUdp, Target::Node, 20),
     event(Action::KillProxy, Target::Node, 20),
+    event(Action::Freeze, Target::Node, 20),
+    // The server waits 10 s for the STUN request of a node that has joined.
+    event(Action::RestartWithoutUdp, Target::Server, 20),
+    event(Action::StartPrivate, Target::Server, 20),
 ];
 
 impl Event {
     pub(crate) fn is_possible(self, deployment: &Deployment, network: &Network) -> bool {
         let partner = deployment.partner();
         match (self.action, self.target) {
+            _ if !deployment.supports(network) => false,
             (Action::Remove, _) => partner == Some(Role::Server),
-            (Action::BlockUdp, _) => network.has_udp && deployment.has_udp,
+            (Action::BlockUdp | Action::RestartWithoutUdp, _) => network.has_udp && deployment.has_udp,
+            // If the flag also sets the server's port, omitting it is an ordinary outage.
+            (Action::StartPrivate, _) => {
+                let keeps_port = network.port == DEFAULT_PORT || partner == Some(Role::ReverseProxy);
+                deployment.depends_on_public_flag() && keeps_port
+            }
             (Action::KillProxy, _) => network.has_proxy(),
             // Nodes know a public server only by its address, so only a seed can hide a change.
             (Action::Readdress, Target::Server) => partner == Some(Role::Seed),
@@ -123,6 +145,9 @@ impl Event {
             Action::Cable => "cable",
             Action::BlockUdp => "block-udp",
             Action::KillProxy => "kill-proxy",
+            Action::Freeze => "freeze",
+            Action::RestartWithoutUdp => "block-udp-and-restart",
+            Action::StartPrivate => "start-private",
         };
         let target = match (self.target, deployment.partner()) {
             (Target::Server, Some(Role::Server)) => "leader",
@@ -157,6 +182,8 @@ pub(crate) struct Fault<'a> {
     pub(crate) began: Instant,
     /// The length of the component's log before the event.
     pub(crate) log_offset: usize,
+    /// The same for the idle node.
+    pub(crate) idle_log_offset: usize,
     world: &'a World<'a>,
 }
 
@@ -165,11 +192,19 @@ impl<'a> Fault<'a> {
     pub(crate) fn begin(world: &'a World<'a>, event: Event, turn: usize) -> Self {
         let component = choose_component(world, event.target, turn);
         let log_offset = component.map_or(0, |component| component.program.log_len());
+        let idle_log_offset = world.node("nas").map_or(0, Program::log_len);
         let name = component.map(|component| format!(" ({})", component.program.name)).unwrap_or_default();
         world.record.note(format_args!("BEGIN {}{name}", event.name(world.case.deployment)));
 
-        let fault = Self { event, component, began: Instant::now(), log_offset, world };
+        let mut fault = Self { event, component, began: Instant::now(), log_offset, idle_log_offset, world };
         fault.apply();
+
+        // The relay only offers a path once the server is back.
+        if event.action == Action::RestartWithoutUdp {
+            world.infrastructure.wait_until_ready();
+            world.record.note("the server is ready");
+            fault.began = Instant::now();
+        }
         fault
     }
 
@@ -177,10 +212,12 @@ impl<'a> Fault<'a> {
     pub(crate) fn remains(&self, is_direct: bool) -> Remains {
         let deployment = self.world.case.deployment;
         match self.event.action {
+            Action::BlockUdp | Action::RestartWithoutUdp if !deployment.has_relay => return Remains::Nothing,
+            Action::RestartWithoutUdp => return Remains::Path,
             Action::Reload | Action::Cable | Action::BlockUdp => return Remains::Everything,
             Action::Drain if self.is_of(Role::Seed) => return Remains::Everything,
             Action::Cut | Action::Readdress if self.affects_line_of_nodes() => return Remains::Nothing,
-            Action::KillProxy => return Remains::Nothing,
+            Action::KillProxy | Action::Freeze => return Remains::Nothing,
             _ => {}
         }
 
@@ -209,10 +246,7 @@ impl<'a> Fault<'a> {
             Action::Drain if self.is_of(Role::Seed) => {
                 world.infrastructure.must_operate(&format!("seeds undrain {}", self.victim().program.name));
             }
-            Action::Stop | Action::Kill | Action::Drain => {
-                self.victim().program.kill();
-                self.victim().program.start();
-            }
+            Action::Stop | Action::Kill | Action::Drain | Action::StartPrivate => self.restart(),
             Action::PowerOff => {
                 shell(&self.victim().program.host, "nft delete table inet power");
                 self.on_same_machine().for_each(|component| component.program.start());
@@ -227,10 +261,11 @@ impl<'a> Fault<'a> {
             Action::Cable => {
                 shell(&world.site.host, "ip link delete vpc");
             }
-            Action::BlockUdp => {
+            Action::BlockUdp | Action::RestartWithoutUdp => {
                 shell(&world.site.router, "nft delete table inet no_udp");
             }
             Action::KillProxy => world.access.restart_proxy(&world.site),
+            Action::Freeze => self.signal_node("laptop", Signal::SIGCONT),
         }
         world.record.note(format_args!("END {}", self.event.name(world.case.deployment)));
     }
@@ -278,14 +313,45 @@ impl<'a> Fault<'a> {
             Action::Remove => self.remove_and_restart(),
             Action::KillProxy => world.access.kill_proxy(),
             Action::Cable => link_privately([&world.site.host, world.peer()], CABLE),
-            Action::BlockUdp => {
-                shell(
-                    &world.site.router,
-                    "nft 'table inet no_udp { chain through { type filter hook forward priority -10; \
-                     meta l4proto udp drop; }; }'",
-                );
+            Action::BlockUdp => self.block_udp(),
+            Action::Freeze => self.freeze(),
+            Action::RestartWithoutUdp => {
+                self.block_udp();
+                self.restart();
+            }
+            Action::StartPrivate => {
+                self.victim().program.kill();
+                self.victim().program.start_without("--public");
             }
         }
+    }
+
+    fn restart(&self) {
+        self.victim().program.kill();
+        self.victim().program.start();
+    }
+
+    fn block_udp(&self) {
+        shell(
+            &self.world.site.router,
+            "nft 'table inet no_udp { chain through { type filter hook forward priority -10; \
+             meta l4proto udp drop; }; }'",
+        );
+    }
+
+    /// Freezes the busy node while it waits for acknowledgments, so that QUIC measures the whole
+    /// pause as a round trip. The lab has no latency, so the peer is stopped briefly to provide it.
+    fn freeze(&self) {
+        self.signal_node("desk", Signal::SIGSTOP);
+        wait_for(Instant::now() + SETUP_TIMEOUT, || self.world.busy.awaits_echo());
+        thread::sleep(SEND_TIME);
+
+        self.signal_node("laptop", Signal::SIGSTOP);
+        self.signal_node("desk", Signal::SIGCONT);
+    }
+
+    fn signal_node(&self, name: &str, signal: Signal) {
+        self.world.node(name).expect("a native node").signal(signal);
     }
 
     fn remove_and_restart(&self) {

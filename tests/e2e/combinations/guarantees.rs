@@ -97,7 +97,7 @@ pub(crate) mod g1 {
     pub(crate) fn connections_open(world: &World) -> bool {
         let bound = Bound::new(world, Instant::now(), EVENTUAL_BOUND);
         [(&world.busy, "laptop"), (&world.idle, "tablet")].into_iter().all(|(connection, name)| {
-            let node = world.nodes.iter().find(|node| node.name == name);
+            let node = world.node(name);
             let reason = || node.map_or_else(|| "no echo".to_owned(), Program::last_line);
             let echo = connection.probe(bound.deadline()).ok_or_else(reason);
             bound.judge(&format!("G1: {name} reaches its peer"), echo)
@@ -223,7 +223,7 @@ pub(crate) mod g5 {
     /// The time that the infrastructure gets to detect a silent failure.
     const DETECTION_TIME: Duration = Duration::from_secs(15);
 
-    /// Advice that is wrong here, because each deployment has a relay and speaks TLS.
+    /// Advice that is wrong here, because no outage is caused by a missing relay or by TLS.
     const GUESSES: [&str; 3] = ["no relay", "--public", "check that tls is enabled"];
 
     pub(crate) fn failure_is_named(world: &World, fault: &Fault, remains: Remains) {
@@ -252,6 +252,22 @@ pub(crate) mod g5 {
             };
             check(world, "ping", &world.newcomer("ping --count 1 desk").run(SETUP_TIMEOUT).1, names);
         }
+    }
+
+    /// Checks the log of the idle node during a fault that makes the server reject it. This also
+    /// proves that the fault has had that effect.
+    pub(crate) fn rejected_node_reports_why(world: &World, fault: &Fault) {
+        let cause = match fault.event.action {
+            Action::RestartWithoutUdp if !world.case.deployment.has_relay => "UDP port 3478",
+            Action::StartPrivate => "public_node_in_private_cluster",
+            _ => return,
+        };
+        let is_detectable = Duration::from_secs(fault.event.seconds) > DETECTION_TIME;
+        let Some(node) = world.node("nas").filter(|_| is_detectable) else { return };
+
+        let has_reported = || node.log_since(fault.idle_log_offset).contains(cause);
+        Bound::new(world, fault.began, EVENTUAL_BOUND)
+            .expect(&format!("G5: the idle node reports {cause:?}"), has_reported);
     }
 
     /// The output must contain no guess, and one of `names` unless that list is empty.
@@ -289,7 +305,12 @@ pub(crate) mod g6 {
     pub(crate) fn component_returns(world: &World, fault: &Fault, remains: Remains) -> Instant {
         if matches!(
             fault.event.action,
-            Action::Stop | Action::Kill | Action::PowerOff | Action::Drain | Action::Remove
+            Action::Stop
+                | Action::Kill
+                | Action::PowerOff
+                | Action::Drain
+                | Action::Remove
+                | Action::StartPrivate
         ) {
             let component = fault.victim();
             Bound::new(world, Instant::now(), EVENTUAL_BOUND)

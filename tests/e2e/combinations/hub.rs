@@ -15,7 +15,7 @@ use super::runner::variable;
 const PEERS: usize = 200;
 const SITES: usize = 10;
 
-/// The other sites block UDP, so that the hub has both direct and relayed peers.
+/// If there is a relay, the other sites block UDP, so that the hub also has relayed peers.
 const SITES_WITH_UDP: usize = 8;
 
 #[test]
@@ -56,9 +56,10 @@ fn play(lab: Lab, deployment: &Deployment, record: &Record) {
     (deployment.publish)(&mut infrastructure);
     infrastructure.wait_until_ready();
 
+    let sites_with_udp = if deployment.has_relay { SITES_WITH_UDP } else { SITES };
     let mut sites = Vec::new();
     for (index, entry) in infrastructure.entries().into_iter().cycle().take(SITES).enumerate() {
-        let nat = if index < SITES_WITH_UDP { NatKind::PortRestricted } else { NatKind::UdpBlocked };
+        let nat = if index < sites_with_udp { NatKind::PortRestricted } else { NatKind::UdpBlocked };
         let host = infrastructure.lab.lock().node(nat).expect("a host");
         sites.push(worker(&infrastructure, &host, entry));
     }
@@ -67,7 +68,7 @@ fn play(lab: Lab, deployment: &Deployment, record: &Record) {
     }
 
     // Every request must succeed, even while peers are still moving to direct paths.
-    let direct = if deployment.has_udp { PEERS / SITES * SITES_WITH_UDP } else { 0 };
+    let direct = if deployment.has_udp { PEERS / SITES * sites_with_udp } else { 0 };
     let has_finished = wait_for(Instant::now() + SETUP_TIMEOUT, || {
         let pings = broadcast(&mut sites, "ping");
         !all_succeeded(record, "requests", &pings) || pings.direct >= direct

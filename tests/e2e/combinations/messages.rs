@@ -95,7 +95,7 @@ fn survive_failure(deployment_name: &str, network_name: &str, role: Role) {
     }
 
     run(&name, |mut lab, record| {
-        let site = Site::new(&mut lab);
+        let site = (network.site)(&mut lab);
         let mut infrastructure = Infrastructure::start_in(lab, deployment, network.port, Vec::new(), record);
         let access = (network.build)(&site);
         (deployment.publish)(&mut infrastructure);

@@ -1,9 +1,11 @@
 //! The networks that the nodes under test are in.
 
-use meetpoint_lab::Process;
+use meetpoint_lab::{Lab, Process};
 use meetpoint_test_support::command::shell;
 use meetpoint_test_support::networks::{PROXY_PORT, Site};
 use parking_lot::Mutex;
+
+use super::deployments::DEFAULT_PORT;
 
 pub(crate) const NAT64_PREFIX: &str = "64:ff9b::";
 
@@ -15,7 +17,9 @@ pub(crate) struct Network {
     /// If false, the lab drops all datagrams between this network and the peer, so that the outcome
     /// does not depend on guessed ports.
     pub(crate) allows_direct: bool,
-    /// Turns a site behind an ordinary NAT into this network.
+    /// Creates the nodes' machine behind an ordinary NAT.
+    pub(crate) site: fn(&mut Lab) -> Site,
+    /// Turns that site into this network.
     pub(crate) build: fn(&Site) -> Access,
 }
 
@@ -52,13 +56,26 @@ impl Access {
     }
 }
 
-pub(crate) static NETWORKS: [Network; 6] = [
-    Network { name: "nat", port: 8080, has_udp: true, allows_direct: true, build: |_| Access::default() },
-    Network { name: "symmetric", port: 8080, has_udp: true, allows_direct: false, build: symmetric },
-    Network { name: "no-udp", port: 8080, has_udp: false, allows_direct: false, build: no_udp },
-    Network { name: "port-443", port: 443, has_udp: false, allows_direct: false, build: port_443 },
-    Network { name: "proxy", port: 443, has_udp: false, allows_direct: false, build: proxy },
-    Network { name: "nat64", port: 8080, has_udp: true, allows_direct: true, build: nat64 },
+const NAT: Network = Network {
+    name: "nat",
+    port: DEFAULT_PORT,
+    has_udp: true,
+    allows_direct: true,
+    site: Site::new,
+    build: |_| Access::default(),
+};
+
+const NO_UDP: Network =
+    Network { name: "no-udp", has_udp: false, allows_direct: false, build: no_udp, ..NAT };
+
+pub(crate) static NETWORKS: [Network; 7] = [
+    NAT,
+    Network { name: "symmetric", allows_direct: false, build: symmetric, ..NAT },
+    NO_UDP,
+    Network { name: "port-443", port: 443, build: port_443, ..NO_UDP },
+    Network { name: "proxy", port: 443, build: proxy, ..NO_UDP },
+    Network { name: "nat64", build: nat64, ..NAT },
+    Network { name: "container", site: Site::with_container, ..NAT },
 ];
 
 fn symmetric(site: &Site) -> Access {

@@ -4,6 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::case::Case;
+use super::connection::Traffic;
 use super::events::{Action, Event, Fault, Remains};
 use super::guarantees::{g1, g2, g3, g4, g5, g6};
 use super::networks::NETWORKS;
@@ -19,7 +20,9 @@ pub(crate) fn play(case: &Case, record: &Record, allowance: Duration) {
     if !g1::connections_open(&world) {
         return;
     }
-    world.busy.keep_busy();
+
+    // After a pause, a lost packet only stalls a connection that has nothing else to send.
+    world.busy.keep_busy(if case.has(Action::Freeze) { Traffic::Requests } else { Traffic::Stream });
 
     let mut quiet_since = Instant::now();
     // The node network does not matter for this check, so one of them is enough.
@@ -60,6 +63,7 @@ fn play_event(world: &World, event: Event, turn: usize, is_direct: bool) -> bool
             g4::moves_to(world, Route::Cable, fault.began);
         }
         g5::failure_is_named(world, &fault, remains);
+        g5::rejected_node_reports_why(world, &fault);
         sleep_until(until);
 
         fault.end();

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus};
+use std::process::ExitStatus;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -57,8 +57,16 @@ impl Program {
 
     /// Starts the program. It reads the file `input` of its directory, which is empty by default.
     pub(crate) fn start(&self) {
-        let mut command = self.shell(r#": >>input; exec "$@" <input >>"$0" 2>&1"#);
-        *self.process.lock() = Some(Process::spawn(&self.name, &mut command).expect("it starts"));
+        self.spawn(&self.words);
+    }
+
+    /// Like [`Self::start`], but omits a flag and its value this time.
+    pub(crate) fn start_without(&self, flag: &str) {
+        let mut words = self.words.clone();
+        let position = words.iter().position(|word| word == flag).expect("the program has this flag");
+        words.drain(position..position + 2);
+
+        self.spawn(&words);
     }
 
     /// Runs the program to its end, and returns whether it has succeeded, and its output.
@@ -107,15 +115,18 @@ impl Program {
         self.log_since(0).lines().last().unwrap_or("its log is empty").to_owned()
     }
 
-    /// The variables of the test's own environment, such as a proxy, must not change the defaults.
-    fn shell(&self, script: &str) -> Command {
+    fn spawn(&self, words: &[String]) {
+        let script = r#": >>input; exec "$@" <input >>"$0" 2>&1"#;
         let mut command = self.host.command("sh");
-        command.args(["-c", script]).arg(&self.log).args(&self.words).current_dir(&self.directory);
+        command.args(["-c", script]).arg(&self.log).args(words).current_dir(&self.directory);
+
+        // The variables of the test's own environment, such as a proxy, must not change the defaults.
         command.env_clear().env("HOME", &self.directory).envs(self.env.iter().cloned());
         for name in ["PATH", "MEETPOINT_LOG"] {
             command.envs(std::env::var_os(name).map(|value| (name, value)));
         }
-        command
+
+        *self.process.lock() = Some(Process::spawn(&self.name, &mut command).expect("it starts"));
     }
 }
 

@@ -70,7 +70,7 @@ pub(crate) struct World<'a> {
 impl<'a> World<'a> {
     pub(crate) fn start(case: &'a Case, record: &'a Record, allowance: Duration) -> Self {
         let mut lab = Lab::new().expect("a lab");
-        let site = Site::new(&mut lab);
+        let site = (case.network.site)(&mut lab);
         let server_env = if case.browser.is_some() { pages::server_env(&site) } else { Vec::new() };
         let mut infrastructure =
             Infrastructure::start_in(lab, case.deployment, case.network.port, server_env, record);
@@ -121,6 +121,11 @@ impl<'a> World<'a> {
     /// The machine of `desk`.
     pub(crate) fn peer(&self) -> &Host {
         &self.infrastructure.office.host
+    }
+
+    /// Returns the native node with this name. The nodes of a page have no program.
+    pub(crate) fn node(&self, name: &str) -> Option<&Program> {
+        self.nodes.iter().find(|node| node.name == name)
     }
 
     /// A command in the node network that joins as a new node.
