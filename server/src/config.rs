@@ -23,6 +23,7 @@ pub(crate) mod secrets;
 mod seed;
 mod settings;
 mod streams;
+pub(crate) mod token_history;
 mod web_port;
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};

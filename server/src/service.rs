@@ -49,6 +49,7 @@ mod revocations;
 mod rooms;
 pub(crate) mod scoped_tokens;
 mod seeds;
+mod start_token;
 mod token_keys;
 mod tokens;
 mod write_behind;
@@ -58,6 +59,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use meetpoint_broker::OriginPattern;
+use meetpoint_proto::id::TokenId;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
@@ -82,6 +84,7 @@ pub(crate) use relay::{
 };
 pub(crate) use revocations::MAX_REVOCATIONS_PER_REQUEST;
 pub(crate) use seeds::{LinkRequest, NewSeed, SignedRegistration};
+pub(crate) use start_token::StartToken;
 pub(crate) use tokens::{MAX_LABEL_LEN, NewToken, TOKEN_OF_START};
 
 use crate::config::data_dir::DataDir;
@@ -114,6 +117,8 @@ pub(crate) struct Service {
     joins: joins::Joins,
     write_behind: write_behind::WriteBehind,
     token_keys: token_keys::TokenKeys,
+    /// The join tokens of earlier starts that were still valid at this start.
+    leftover_tokens: parking_lot::Mutex<Vec<TokenId>>,
     act_budgets: node_acts::Budgets,
     recent_decisions: Arc<parking_lot::Mutex<node_acts::RecentDecisions>>,
     events: Hub,
@@ -210,6 +215,7 @@ impl Service {
             joins: joins::Joins::new(tasks.clone()),
             write_behind: write_behind::WriteBehind::new(tasks.clone()),
             token_keys: token_keys::TokenKeys::default(),
+            leftover_tokens: parking_lot::Mutex::default(),
             act_budgets: node_acts::Budgets::default(),
             recent_decisions: Arc::default(),
             events,

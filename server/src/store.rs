@@ -16,6 +16,7 @@ pub(crate) mod changeset;
 mod check;
 pub(crate) mod cluster_secrets;
 pub(crate) mod clusters;
+pub(crate) mod credentials;
 mod damage;
 pub(crate) mod decisions;
 pub(crate) mod foreign;

@@ -57,6 +57,7 @@ use tracing::{error, info, warn};
 
 use crate::addons;
 use crate::config::data_dir::files::{self, RAFT_FOLDER, RAFT_LOG};
+use crate::config::token_history::TokenHistory;
 use crate::config::{ConfigError, RaftSettings, ServeConfig};
 use crate::http::api::health::process::{self, Process};
 use crate::http::api::status::StunPorts;
@@ -195,6 +196,7 @@ impl RaftServer {
             addons,
             turn: relay.running.clone(),
             controls: controls.clone(),
+            token_history: Arc::new(TokenHistory::open(&config)?),
         };
         Ok(Self {
             config,

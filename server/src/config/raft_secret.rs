@@ -12,7 +12,7 @@ use subtle::ConstantTimeEq as _;
 use super::{ConfigError, GivenToken, MIN_SECRET_CHARS, RaftArgs, Secret};
 
 /// The contents of `--secret-file`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftSecret(Secret);
 
 impl RaftSecret {

@@ -12,7 +12,7 @@
 //! precedence.
 
 use ed25519_dalek::SigningKey;
-use meetpoint_proto::id::Fingerprint;
+use meetpoint_proto::id::{Fingerprint, TokenId};
 use meetpoint_proto::{JoinToken, token};
 use meetpoint_raft_types::MoveAside;
 use thiserror::Error;
@@ -107,6 +107,12 @@ pub(crate) fn join_token(
         data.write_secret(JOIN_TOKEN, &format!("{}\n", token.reveal()))?;
     }
     Ok(token)
+}
+
+/// Returns the ID of the join token in the data directory, if that file is present and valid.
+pub(crate) fn stored_join_token_id(data: &DataDir) -> Option<TokenId> {
+    let token: JoinToken = data.read(JOIN_TOKEN).ok()??.parse().ok()?;
+    Some(token.id())
 }
 
 /// Writes another fingerprint into the stored join token, if there is one.

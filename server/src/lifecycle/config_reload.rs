@@ -15,6 +15,7 @@
 use std::fmt;
 use std::sync::{Arc, Weak};
 
+use meetpoint_proto::JoinToken;
 use meetpoint_relay::{ConnectionLimiter, RelayHandle};
 use meetpoint_turn::RelayPolicy;
 use parking_lot::Mutex;
@@ -268,6 +269,9 @@ impl ConfigReloader {
             if state.config.relay_auth.secrets != fresh.config.relay_auth.secrets {
                 changes.changed.push(RELAY_SECRET.to_owned());
             }
+            changes.needs_restart.extend(changed_credentials(&state.config, &fresh.config));
+            changes.needs_restart.sort_unstable();
+            changes.needs_restart.dedup();
         }
 
         // Only a server that leads can write the audit log and replace the service's tokens.
@@ -413,6 +417,21 @@ fn adopt(config: &mut ServeConfig, fresh: ServeConfig) {
             *token = fresh_token;
         }
     }
+}
+
+/// Returns the names of the changed credentials that stay valid until the server restarts.
+fn changed_credentials(in_use: &ServeConfig, fresh: &ServeConfig) -> Vec<String> {
+    let join = |config: &ServeConfig| config.join_token.as_ref().map(JoinToken::id);
+    let admin = |config: &ServeConfig| {
+        config.admin_token.clone().filter(|token| token.file.is_none()).map(|token| token.secret)
+    };
+
+    let changes = [
+        ("join-token", join(in_use) != join(fresh)),
+        ("admin-token", admin(in_use) != admin(fresh)),
+        ("secret-file", in_use.raft_secret != fresh.raft_secret),
+    ];
+    changes.into_iter().filter(|(_, is_changed)| *is_changed).map(|(name, _)| name.to_owned()).collect()
 }
 
 /// The settings in use after a reload: new values of those that can be reloaded, old values of all others.

@@ -129,6 +129,7 @@ impl Server {
     ) -> Result<Self, StartError> {
         let sockets = Sockets::open(&config, leader_context.as_ref()).await?;
         let controls = leader_context.as_ref().map(|context| context.controls.clone());
+        let history = leader_context.as_ref().map(|context| Arc::clone(&context.token_history));
         let (replicas, raft_group) =
             leader_context.map(|context| (context.replicas, context.raft_group)).unwrap_or_default();
         let given_identity = config.tls.as_ref().map(Identity::load).transpose()?;
@@ -146,8 +147,10 @@ impl Server {
         let service = open_service(&config, &store, context, &tasks.core).await?;
 
         let seed_identity = Arc::new(seed_identity(&config, &sockets, &decision.verdict, &data)?);
-        let join_token = usable_join_token(&config, &data, &identity, &service, started).await?;
-        let (api_tokens, admin_token) = ApiTokens::establish(&config, &data, &service)?;
+        let join_token =
+            usable_join_token(&config, &data, &identity, &service, history.as_deref(), started).await?;
+        let (api_tokens, admin_token) =
+            ApiTokens::establish(&config, &data, &service, history, started).await?;
         let info = Info::new(&config, &sockets, &decision, cluster, &identity, join_token, admin_token);
         let api_tokens = Arc::new(api_tokens);
         let keys = Keys { identity, seed_identity, api_tokens, raft_secret: config.raft_secret.clone() };

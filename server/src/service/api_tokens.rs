@@ -10,13 +10,17 @@
 //! * By editing the file and reloading the server. In this case, only the token in the file is
 //!   valid afterward.
 //!
+//! A token from a flag replaces the one in the data directory, which is overwritten so that it does
+//! not return when the flag is omitted. Replicated servers also record which configured tokens have
+//! been replaced, so that a leader with outdated settings does not accept them.
+//!
 //! When a token becomes invalid, any connections that were opened with it are closed.
 //!
 //! Only token digests are kept in memory. Once a token has been replaced, its plaintext is not
 //! stored anywhere on the server. Each rotation is written to the audit log before it takes effect,
 //! so none can go unrecorded.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use meetpoint_proto::id::Fingerprint;
@@ -29,12 +33,14 @@ use tracing::{info, warn};
 
 use crate::config::data_dir::{DataDir, DataError, files};
 use crate::config::secrets::SecretsError;
+use crate::config::token_history::TokenHistory;
 use crate::config::{ConfigError, GivenToken, MIN_ADMIN_TOKEN_LEN, Secret, ServeConfig, read_api_token};
 use crate::service::scoped_tokens::ScopedTokens;
 use crate::service::{Action, Actor, Service, ServiceError};
-use crate::store::StoreError;
 use crate::store::clusters::ClusterId;
+use crate::store::{StoreError, credentials};
 use crate::types::api_scope::{ApiScope, Scopes, TokenName};
+use crate::types::warning::Warning;
 use crate::util::clock::UnixMs;
 use crate::util::random;
 
@@ -191,6 +197,8 @@ struct TokenState {
     source: Source,
     digest: TokenDigest,
     before: Option<PreviousToken>,
+    /// The configured token has been replaced, and `digest` is that of its successor.
+    is_outdated: bool,
 }
 
 impl TokenState {
@@ -242,25 +250,117 @@ pub(crate) struct ApiTokens {
     admin: RwLock<TokenState>,
     viewer: RwLock<TokenState>,
     scoped: Arc<ScopedTokens>,
+    /// The tokens that this server has been configured with, if it is replicated.
+    history: Option<Arc<TokenHistory>>,
     /// Held during each change, so that files and memory stay consistent.
     changing: tokio::sync::Mutex<()>,
 }
 
 impl ApiTokens {
     /// Loads or creates both tokens. Also returns the admin token if it was created now.
-    pub(crate) fn establish(
+    pub(crate) async fn establish(
         config: &ServeConfig,
         data: &Arc<DataDir>,
         service: &Service,
-    ) -> Result<(Self, Option<Secret>), SecretsError> {
+        history: Option<Arc<TokenHistory>>,
+        now: UnixMs,
+    ) -> Result<(Self, Option<Secret>), ServiceError> {
         let (admin, made) = establish(Role::Admin, config.admin_token.as_ref(), data)?;
         let (viewer, _) = establish(Role::Viewer, config.viewer_token.as_ref(), data)?;
         if admin.digest.is(viewer.digest) {
-            return Err(SecretsError::SameToken);
+            return Err(SecretsError::SameToken.into());
         }
-        let (data, admin, viewer) = (Arc::clone(data), RwLock::new(admin), RwLock::new(viewer));
-        let scoped = Arc::clone(&service.cache().scoped_tokens);
-        Ok((Self { data, admin, viewer, scoped, changing: tokio::sync::Mutex::default() }, made))
+
+        let tokens = Self {
+            data: Arc::clone(data),
+            admin: RwLock::new(admin),
+            viewer: RwLock::new(viewer),
+            scoped: Arc::clone(&service.cache().scoped_tokens),
+            history,
+            changing: tokio::sync::Mutex::default(),
+        };
+        for role in Role::ALL {
+            let held = tokens.held(role);
+            if !matches!(held.source, Source::Data) {
+                let digest = tokens.resolve(service, role, held.digest).await?;
+                tokens.set(role, |held| TokenState { digest, is_outdated: !digest.is(held.digest), ..held });
+                tokens.overwrite_stored(service, now, role).await;
+            }
+        }
+
+        for warning in tokens.warnings() {
+            warn!(code = warning.code(), "{warning}");
+        }
+        Ok((tokens, made))
+    }
+
+    /// Returns a warning for each configured token that has been replaced on another server.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = Warning> {
+        let outdated = Role::ALL.into_iter().filter(|role| self.slot(*role).read().is_outdated);
+        outdated.map(|role| Warning::ApiTokenReplaced(role.as_str()))
+    }
+
+    /// Returns the token to accept for a configured one, which is its successor if it was replaced.
+    /// Otherwise, it replaces the tokens that this replicated server was configured with before.
+    async fn resolve(
+        &self,
+        service: &Service,
+        role: Role,
+        configured: TokenDigest,
+    ) -> Result<TokenDigest, ServiceError> {
+        let Some(history) = &self.history else { return Ok(configured) };
+        let former = history.add(role.as_str(), &Fingerprint::from_bytes(configured.0).to_string());
+
+        let work = service.store().write(move |tx| {
+            Box::pin(async move {
+                if let Some(successor) = credentials::successor(tx, role.as_str(), &configured.0).await? {
+                    return Ok(TokenDigest(successor));
+                }
+
+                for digest in former.iter().filter_map(|digest| digest.parse::<Fingerprint>().ok()) {
+                    credentials::replace_api_token(tx, role.as_str(), digest.as_bytes(), &configured.0)
+                        .await?;
+                }
+                Ok(configured)
+            })
+        });
+        work.await
+    }
+
+    /// Overwrites the token in the data directory, which a configured token has replaced. The file
+    /// is not deleted, because replicated servers only learn about changed files.
+    async fn overwrite_stored(&self, service: &Service, now: UnixMs, role: Role) {
+        let work = async {
+            let Some(stored) = self.data.read(role.file()).map_err(SecretsError::from)? else {
+                return Ok(());
+            };
+
+            // The setting may have been copied from this very file, or may refer to it.
+            let stored = TokenDigest::of(&stored);
+            let is_in_use = Role::ALL.into_iter().any(|role| self.held(role).digest.is(stored));
+            let is_flags_file =
+                matches!(self.held(role).source, Source::File(path) if self.is_stored_at(role, &path));
+            let token = if is_in_use || is_flags_file { None } else { Some(mint(role.prefix())?) };
+
+            self.write(role, token, None).await?;
+            share(service, now).await;
+            Ok::<_, ServiceError>(())
+        };
+
+        if let Err(error) = work.await {
+            warn!(
+                %error,
+                "failed to overwrite {} in the data directory; delete that file, or its token will be \
+                 valid again if the server starts without {}",
+                role.file(),
+                role.flag()
+            );
+        }
+    }
+
+    fn is_stored_at(&self, role: Role, path: &Path) -> bool {
+        path.canonicalize()
+            .is_ok_and(|path| self.data.file(role.file()).canonicalize().is_ok_and(|own| own == path))
     }
 
     /// The presented token, for later checks; `None` if it is not valid.
@@ -387,19 +487,27 @@ impl ApiTokens {
         let _changing = self.changing.lock().await;
         let held = self.held(role);
         let Some(text) = self.read_again(role, &held)? else { return Ok(false) };
-        let digest = TokenDigest::of(&text);
+        let configured = TokenDigest::of(&text);
+        if self.held(role.other()).is(now, configured) {
+            return Err(SecretsError::SameToken.into());
+        }
+
+        let is_stored = matches!(held.source, Source::Data);
+        let digest = if is_stored { configured } else { self.resolve(service, role, configured).await? };
+        self.set(role, |held| TokenState { is_outdated: !digest.is(configured), ..held });
         if held.digest.is(digest) {
             return Ok(false);
         }
-        if self.held(role.other()).is(now, digest) {
-            return Err(SecretsError::SameToken.into());
-        }
+
         let (target, detail) = (role.as_str().to_owned(), json!({ "by": "file" }));
         service.note(now, Actor::SERVER, Action::ApiTokenReplace, target, detail).await?;
-        if matches!(held.source, Source::Data) {
+        if is_stored {
             self.write(role, None, None).await?;
         }
         self.set(role, |held| TokenState { digest, before: None, ..held });
+        if !is_stored {
+            self.overwrite_stored(service, now, role).await;
+        }
         share(service, now).await;
         Ok(true)
     }
@@ -459,14 +567,20 @@ fn establish(
 ) -> Result<(TokenState, Option<Secret>), SecretsError> {
     if let Some(GivenToken { secret, file }) = given {
         let source = file.clone().map_or(Source::Flag, Source::File);
-        return Ok((TokenState { source, digest: TokenDigest::of(secret.reveal()), before: None }, None));
+        let digest = TokenDigest::of(secret.reveal());
+        return Ok((TokenState { source, digest, before: None, is_outdated: false }, None));
     }
     let before = data.read(role.file_before())?.map(|text| {
         let damaged = || SecretsError::TokenBefore { file: role.file_before() };
         PreviousToken::parse(&text).ok_or_else(damaged)
     });
     let before = before.transpose()?;
-    let held = |text: &str| TokenState { source: Source::Data, digest: TokenDigest::of(text), before };
+    let held = |text: &str| TokenState {
+        source: Source::Data,
+        digest: TokenDigest::of(text),
+        before,
+        is_outdated: false,
+    };
     if let Some(stored) = data.read(role.file())? {
         return Ok((held(&checked(role, stored)?), None));
     }

@@ -79,6 +79,13 @@ pub(super) async fn establish_secrets(
                     // Other programs may have minted credentials with this secret.
                     let needed_until = after(now, MAX_LIFETIME_S);
                     install(tx, now, given, needed_until, DEFAULT_LIFETIME_S).await?;
+                    if let Some(SecretRow { id, .. }) = known.first() {
+                        warn!(
+                            "the credential-secret file has changed, and the previous secret remains \
+                             valid until its credentials expire; to revoke it now, run `meetpoint \
+                             relay secrets drop {id}`"
+                        );
+                    }
                     record_added(tx, now, &Actor::SERVER, "file").await
                 }
                 None if known.is_empty() => {

@@ -13,7 +13,7 @@ use sqlx::SqliteConnection;
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError};
 use crate::store::tokens::{self, TokenKind, TokenRow};
-use crate::store::{attestations, nodes};
+use crate::store::{attestations, credentials, nodes};
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
 use crate::util::random;
@@ -192,6 +192,8 @@ impl Service {
                 if !tokens::revoke(tx, cluster, &id, now.0).await? {
                     return Err(ServiceError::UnknownToken);
                 }
+                // No setting can make the token valid again.
+                credentials::set_replaced(tx, cluster, &id, false).await?;
                 record(tx, now, &actor, Action::TokenRevoke, &target, detail).await
             })
         });

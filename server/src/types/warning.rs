@@ -16,6 +16,8 @@ pub use certificate::CertificateWarning;
 pub use trouble::Trouble;
 pub(crate) use trouble::Troubles;
 
+const JOIN_TOKEN_REVOKED: &str = "the join token in --join-token or in the data directory has been \
+    revoked or replaced; set --join-token to a new value, or create a token with `meetpoint tokens create`";
 const WIDE_RELAY_SCOPE: &str = "an API token has the scope `relay-credentials`, so it can also change \
     quotas and block all relay users; find it with `meetpoint api-tokens list`, and replace it with a token \
     that has `relay-issue`, or `relay-quotas` if it needs that";
@@ -37,8 +39,12 @@ pub enum Warning {
     SeedReturned(SeedName),
     /// None of the given seeds is this server.
     NotASeed,
-    /// The join token in the data directory is revoked.
+    /// The join token that the server has started with is revoked.
     JoinTokenRevoked,
+    /// This many join tokens from earlier starts are still valid.
+    OldJoinTokens(usize),
+    /// This replicated server is configured with an `admin` or `viewer` token that was replaced.
+    ApiTokenReplaced(&'static str),
     /// A client with a public address used plain HTTP.
     PlainHttp,
     /// A reverse proxy at this address is not named by `--trusted-proxy`.
@@ -144,6 +150,8 @@ impl Warning {
             Self::SeedReturned(_) => "seed_returned",
             Self::NotASeed => "not_a_seed",
             Self::JoinTokenRevoked => "join_token_revoked",
+            Self::OldJoinTokens(_) => "old_join_tokens",
+            Self::ApiTokenReplaced(_) => "api_token_replaced",
             Self::PlainHttp => "plain_http",
             Self::UnnamedProxy(_) => "unnamed_proxy",
             Self::ProxyDown(_) => "proxy_down",
@@ -202,10 +210,9 @@ impl fmt::Display for Warning {
                 "this server is not one of the seeds; a seed must match this server's --http port \
                  and either a local address or --external-ip",
             ),
-            Self::JoinTokenRevoked => f.write_str(
-                "the join token in the data directory has been revoked; create a new one with `meetpoint \
-                 tokens create`",
-            ),
+            Self::JoinTokenRevoked => f.write_str(JOIN_TOKEN_REVOKED),
+            Self::OldJoinTokens(count) => old_join_tokens(f, *count),
+            Self::ApiTokenReplaced(role) => api_token_replaced(f, role),
             Self::PlainHttp => f.write_str(
                 "a client with a public address connected over plain HTTP without a trusted proxy, so \
                  its tokens can be read in transit; use https://, or set --trusted-proxy if a proxy \
@@ -240,6 +247,24 @@ impl fmt::Display for Warning {
             Self::SeedElsewhere { seed, at, external } => seed_elsewhere(f, seed, *at, *external),
         }
     }
+}
+
+/// The IDs are omitted, because the status is public, and an ID helps to guess a weak token.
+fn old_join_tokens(f: &mut fmt::Formatter<'_>, count: usize) -> fmt::Result {
+    let tokens = if count == 1 { "token from an earlier start is" } else { "tokens from earlier starts are" };
+    write!(
+        f,
+        "{count} join {tokens} still valid; find the ID in the server's log, and run `meetpoint tokens \
+         revoke ID` for each token that new nodes no longer need",
+    )
+}
+
+fn api_token_replaced(f: &mut fmt::Formatter<'_>, role: &str) -> fmt::Result {
+    write!(
+        f,
+        "the leader is configured with a replaced {role} token, and accepts the newer one instead; \
+         configure all servers with the newer token, or with one that has never been used",
+    )
 }
 
 fn issuer_without_rules(f: &mut fmt::Formatter<'_>, cluster: &ClusterName) -> fmt::Result {

@@ -34,6 +34,7 @@ mod passes;
 mod paths;
 mod relay;
 mod relay_keys;
+mod replaced_credentials;
 mod rest;
 #[cfg(all(feature = "blocks", feature = "logs"))]
 mod rights;

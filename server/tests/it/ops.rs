@@ -231,6 +231,10 @@ async fn reload_reports_its_changes() {
     (expected["certificate"], expected["changed"]) = (json!("same"), json!([]));
     let again = reload().await;
     assert_eq!((again.json(), again.header("ratelimit-policy")), (expected, "\"rest\";q=2000;w=60"));
+
+    std::fs::write(&file, "join-token = \"a-new-join-token\"\nadmin-token = \"a-new-admin-token\"\n")
+        .unwrap();
+    assert_eq!(reload().await.json()["needs_restart"], json!(["admin-token", "join-token"]));
     server.stop().await.unwrap();
 }
 

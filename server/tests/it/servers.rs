@@ -1,6 +1,7 @@
 //! Tests of two servers with one registry, each of which reports its own health and metrics.
 
 mod relay_usage;
+mod replaced_credentials;
 mod sessions;
 mod sites;
 #[cfg(unix)]

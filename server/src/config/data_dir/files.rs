@@ -11,6 +11,8 @@ pub(crate) const RAFT_FOLDER: &str = "raft";
 pub(crate) const RAFT_LOG: &str = meetpoint_raft_types::LOG_FILE;
 /// The file that a replicated server writes to see whether its disk hangs.
 pub(crate) const DISK_PROBE: &str = "raft/disk-probe";
+/// The IDs and digests of the tokens that a replicated server has been configured with.
+pub(crate) const TOKEN_HISTORY: &str = "raft/token-history";
 /// The folder of the copies with changes that the other servers have lost. Only the operator removes them.
 pub(crate) const DIVERGED_FOLDER: &str = "diverged";
 /// The file in each of those copies that says what was lost.

@@ -128,6 +128,7 @@ pub(crate) async fn status(State(app): State<App>, process: ProcessSummary) -> R
     if effective == EffectiveNetwork::Private && !is_turn_only(&app, nodes).await? {
         warnings.insert(0, StatusWarning::from(&private_only(&app)));
     }
+    warnings.extend(app.service.leftover_token_warning().await.as_ref().map(StatusWarning::from));
     let near_limits = CapacityWarning::find(nodes, app.access.max_nodes);
     warnings.extend(near_limits.map(|limit| StatusWarning::from(&Warning::Capacity(limit))));
     warnings.extend(suspicions.into_iter().map(|found| StatusWarning::from(&Warning::Suspected(found))));
@@ -198,6 +199,7 @@ fn warnings(app: &App, started: UnixMs) -> Vec<StatusWarning> {
         .chain(app.raft_group.list().iter().filter_map(|server| app.raft_group.lag_warning(server)))
         .chain(app.access.gate.proxies.warning())
         .chain(app.keys.identity.warnings(UnixMs::now()))
+        .chain(app.keys.api_tokens.warnings())
         .chain(app.service.issuer_warnings())
         .chain(app.service.scoped_token_warning(UnixMs::now()))
         .chain(app.stun.addresses.faults())

@@ -4,6 +4,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use crate::addons;
+use crate::config::token_history::TokenHistory;
 use crate::http::state::raft_group::RaftGroup;
 use crate::lifecycle::controls::Controls;
 use crate::relay::RunningTurn;
@@ -22,4 +23,5 @@ pub(crate) struct LeaderContext {
     pub(crate) addons: addons::Sockets,
     pub(crate) turn: RunningTurn,
     pub(crate) controls: Controls,
+    pub(crate) token_history: Arc<TokenHistory>,
 }

@@ -16,6 +16,7 @@ use super::StartError;
 use super::sockets::Sockets;
 use crate::config::data_dir::{DataDir, check_files, files};
 use crate::config::secrets;
+use crate::config::token_history::{self, TokenHistory};
 use crate::config::{ConfigError, RegisterWith, ServeConfig};
 use crate::http::state::raft_group::RaftGroup;
 use crate::net::addresses::check_public_host;
@@ -25,8 +26,7 @@ use crate::seeds::seed_identity::SeedIdentity;
 use crate::seeds::{self, LocalAddrs, Verdict};
 use crate::service::broker_channel::BrokerHandle;
 use crate::service::{
-    self, Action, Actor, DEFAULT_CLUSTER, Established, NewToken, Service, ServiceContext, ServiceError,
-    TOKEN_OF_START,
+    self, Action, Actor, DEFAULT_CLUSTER, Established, Service, ServiceContext, ServiceError, StartToken,
 };
 use crate::service::{relay_keys, restore};
 use crate::store::{self, Store};
@@ -219,16 +219,29 @@ pub(super) async fn note_start(
     service::note(store, now, Actor::SERVER, Action::ServerStart, DEFAULT_CLUSTER.to_owned(), detail).await
 }
 
-/// Reads or creates the server's own join token, and registers it. `None` if the operator has revoked it.
+/// Reads or creates the server's own join token, and registers it. `None` if it is revoked.
 pub(super) async fn usable_join_token(
     config: &ServeConfig,
     data: &DataDir,
     identity: &Identity,
     service: &Service,
+    history: Option<&TokenHistory>,
     now: UnixMs,
 ) -> Result<Option<JoinToken>, StartError> {
     let token = secrets::join_token(config, data, identity.fingerprint())?;
-    let new = NewToken::unlimited(TOKEN_OF_START);
-    let row = service.register_token(now, &Actor::SERVER, DEFAULT_CLUSTER, new, &token).await?;
-    Ok(row.revoked_ms.is_none().then_some(token))
+
+    let start = match history {
+        _ if config.join_token.is_none() => StartToken::Stored,
+        None => StartToken::Configured,
+        Some(history) => {
+            let former = history.add(token_history::JOIN, &token.id().to_string());
+            StartToken::ConfiguredOnReplica {
+                former: former.iter().filter_map(|id| id.parse().ok()).collect(),
+                stored: secrets::stored_join_token_id(data),
+            }
+        }
+    };
+
+    let is_valid = service.register_start_token(now, &token, start).await?;
+    Ok(is_valid.then_some(token))
 }
