@@ -17,8 +17,9 @@ use std::time::Duration;
 use ed25519_dalek::{Signer as _, SigningKey};
 use meetpoint::{
     ConnectError, Connection, Fingerprint, Node, NodeId, OpenError, Protocol, RecvStream, SendStream,
-    ServerUrl, StartError, open_stream,
+    ServerStream, ServerUrl, StartError, open_pinned_stream,
 };
+use meetpoint_io::http::{Request, exchange};
 use meetpoint_proto::name::NodeName;
 use meetpoint_proto::{Code, JoinToken, PublicKey, Signature};
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,8 @@ use crate::join;
 pub(crate) const PROTOCOL: &str = "invitation/1";
 /// Timeout for each step: joining, finding a path, and an answer.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The largest status that is read. It lists the server's clusters and warnings.
+const MAX_STATUS_BYTES: usize = 1 << 20;
 
 impl TypedInvitation {
     /// The token, which the server's certificate completes.
@@ -44,22 +47,41 @@ impl TypedInvitation {
         };
         let url = args.rendezvous.first().map(String::as_str).unwrap_or_default();
         let server: ServerUrl = url.parse().map_err(Failure::usage)?;
-        // No server has this fingerprint: either the error reveals the right one, or this machine's roots trust the server.
+
+        // No server has this fingerprint, so only a trusted certificate is accepted.
         let unknown = Fingerprint::from_bytes([0; Fingerprint::LEN]);
-        let found = match open_stream(&server, Some(unknown), args.right.insecure_http).await {
-            Ok(_) => return Ok(short.complete(unknown)),
-            Err(OpenError::PinMismatch { found, .. }) => found,
+        let opened = open_pinned_stream(&server, &[unknown].into_iter().collect(), false).await;
+        let is_trusted = opened.is_ok();
+        let found = match opened {
+            Ok(stream) => reported_fingerprint(&server, stream).await,
+            Err(OpenError::PinMismatch { found, .. }) => Some(found),
             Err(error) => return Err(Failure::no_server(error)),
         };
-        if short.is_for(&found) {
+
+        if let Some(found) = found.filter(|found| short.is_for(found)) {
             return Ok(short.complete(found));
         }
+        // An older server may not report its fingerprint, and its invitations need no host proof.
+        let unpinned = short.complete(unknown);
+        if is_trusted && !unpinned.requires_host_proof() {
+            return Ok(unpinned);
+        }
+
         Err(Failure::usage(format!(
             "the invitation does not match the server at {url}; check it for typos, or copy the \
              command from `meetpoint invite` again. If the invitation is correct, someone may be \
              intercepting the connection (no credentials were sent)"
         )))
     }
+}
+
+/// Returns the fingerprint in the server's status. The host may be a proxy with another key.
+async fn reported_fingerprint(server: &ServerUrl, stream: ServerStream) -> Option<Fingerprint> {
+    let request = Request::get(server.authority(), "/v1/status").close();
+    let response = timeout(STEP_TIMEOUT, exchange(stream, &request, MAX_STATUS_BYTES)).await.ok()?.ok()?;
+
+    let status: serde_json::Value = serde_json::from_slice(&response.body).ok()?;
+    status["fingerprint"].as_str()?.parse().ok()
 }
 
 /// The first message of the invited machine.

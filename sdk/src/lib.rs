@@ -316,7 +316,7 @@ pub use {
 pub use {
     server::examine::examine_server,
     server::signed_request::SignedRequest,
-    server::stream::{ServerStream, open_private_stream, open_stream},
+    server::stream::{ServerStream, open_pinned_stream, open_private_stream, open_stream},
 };
 
 #[cfg(feature = "portmap")]

@@ -23,6 +23,7 @@ use axum::http::header::{
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{any, post};
+use meetpoint_proto::host_proof;
 use meetpoint_proto::wire::{CONTROL_PATH, polling};
 use tower::ServiceBuilder;
 use tower::limit::GlobalConcurrencyLimitLayer;
@@ -122,6 +123,7 @@ fn router(app: App) -> Router {
         .merge(docs::routes())
         .merge(dashboard::routes())
         .merge(seed_links::routes())
+        .route(host_proof::PATH, axum::routing::get(control::host_proof::prove))
         .merge(problem::pages::routes())
         .merge(upgrades);
     let caller = ServiceBuilder::new()

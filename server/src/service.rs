@@ -26,6 +26,7 @@ mod cluster_secrets;
 mod clusters;
 mod error;
 mod foreign;
+mod host_proofs;
 mod issuers;
 mod joins;
 mod leases;
@@ -55,11 +56,12 @@ mod tokens;
 mod write_behind;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use meetpoint_broker::OriginPattern;
-use meetpoint_proto::id::TokenId;
+use meetpoint_proto::id::{Fingerprint, TokenId};
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
@@ -119,6 +121,9 @@ pub(crate) struct Service {
     token_keys: token_keys::TokenKeys,
     /// The join tokens of earlier starts that were still valid at this start.
     leftover_tokens: parking_lot::Mutex<Vec<TokenId>>,
+    /// The TLS key that has most recently delegated to the seed key.
+    delegated_key: parking_lot::Mutex<Option<Fingerprint>>,
+    has_invited_seed: AtomicBool,
     act_budgets: node_acts::Budgets,
     recent_decisions: Arc<parking_lot::Mutex<node_acts::RecentDecisions>>,
     events: Hub,
@@ -216,6 +221,8 @@ impl Service {
             write_behind: write_behind::WriteBehind::new(tasks.clone()),
             token_keys: token_keys::TokenKeys::default(),
             leftover_tokens: parking_lot::Mutex::default(),
+            delegated_key: parking_lot::Mutex::default(),
+            has_invited_seed: AtomicBool::new(false),
             act_budgets: node_acts::Budgets::default(),
             recent_decisions: Arc::default(),
             events,

@@ -20,6 +20,7 @@ pub(crate) mod credentials;
 mod damage;
 pub(crate) mod decisions;
 pub(crate) mod foreign;
+pub(crate) mod host_proofs;
 pub(crate) mod issuers;
 pub(crate) mod leases;
 pub(crate) mod lockouts;

@@ -9,6 +9,7 @@ mod cluster_commands;
 mod deployments;
 mod formation;
 mod help;
+mod impostors;
 mod install;
 mod invite;
 mod leases;

@@ -12,7 +12,9 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use meetpoint::{Fingerprint, OpenError, ServerUrl, examine_server, nat_behavior, open_stream, port_mapping};
+use meetpoint::{
+    Fingerprint, OpenError, ServerUrl, examine_server, nat_behavior, open_pinned_stream, port_mapping,
+};
 use meetpoint_io::proxy::Variables;
 use meetpoint_proto::addr::is_public;
 use meetpoint_proto::wire::StunServer;
@@ -130,7 +132,7 @@ async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<ServerProbe
         addrs = vec![translated];
     }
     let status = match &control {
-        Ok(_) => status(url, pin, login.insecure_http).await,
+        Ok(_) => status(url, login).await,
         Err(_) => Err("no connection".to_owned()),
     };
     let [udp_port, tcp_port, tls_port] = ports(status.as_ref().ok());
@@ -214,17 +216,21 @@ async fn udp_obstacle(to: SocketAddr, has_answered: bool) -> Option<String> {
 }
 
 /// The server's public status.
-async fn status(url: &str, pin: Option<Fingerprint>, insecure_http: bool) -> Result<Value, String> {
+async fn status(url: &str, login: &Login) -> Result<Value, String> {
     let server = ServerArgs {
         server: Some(url.to_owned()),
         admin_token_file: PathBuf::new(),
         viewer_token_file: None,
-        fingerprint: pin,
-        insecure_http,
+        fingerprint: None,
+        insecure_http: login.insecure_http,
         json: true,
     };
     let client = Client::new(&server, Access::Public).map_err(|failure| failure.message().to_owned())?;
-    client.get("/v1/status").await.map_err(|failure| failure.message().to_owned())
+    client
+        .with_pins(login.server_pins())
+        .get("/v1/status")
+        .await
+        .map_err(|failure| failure.message().to_owned())
 }
 
 /// The ports of STUN over UDP, TCP and TLS: from the server's status, else the defaults.
@@ -238,8 +244,8 @@ fn ports(status: Option<&Value>) -> [Option<u16>; 3] {
 /// A Binding over TCP or TLS. It contains no secrets, so plain TCP is allowed.
 async fn by_stream(url: &str, pin: Option<Fingerprint>) -> Reached {
     let server: ServerUrl = url.parse().map_err(|error: meetpoint::UrlError| error.to_string())?;
-    let pin = pin.filter(|_| url.starts_with("https"));
-    let stream = timeout(CONNECT_TIMEOUT, open_stream(&server, pin, true)).await;
+    let pins = pin.filter(|_| url.starts_with("https")).into_iter().collect();
+    let stream = timeout(CONNECT_TIMEOUT, open_pinned_stream(&server, &pins, true)).await;
     let stream = stream.map_err(|_| "no response".to_owned())?.map_err(|error| match error {
         OpenError::PinMismatch { .. } => {
             "not tested: the certificate is not the server's, which is normal for a remote seed".to_owned()

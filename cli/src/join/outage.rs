@@ -10,7 +10,7 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::time::{Duration, Instant};
 
-use meetpoint::{Code, Event, Events, OpenError, Refusal, ServerUrl, open_stream};
+use meetpoint::{Code, Event, Events, OpenError, Refusal, ServerUrl, open_pinned_stream};
 use tokio::time::sleep_until;
 
 use super::stored_login::Login;
@@ -112,15 +112,13 @@ fn log_cause(server: &str, cause: &Cause) {
 
 /// Connects to the servers to find the cause. `None` if there is none, and the node is about to join.
 async fn cause(login: &Login, refusal: Option<&Refusal>) -> Option<Cause> {
-    let pins = login.pins();
+    let pins = login.server_pins();
     let mut away = None;
     for url in &login.rendezvous {
         let Ok(server) = url.parse::<ServerUrl>() else { continue };
-        match open_stream(&server, pins.first().copied(), login.insecure_http).await {
-            Err(OpenError::PinMismatch { found, .. }) if !pins.contains(&found) => {
-                return Some(Cause::OtherKey);
-            }
-            Ok(_) | Err(OpenError::PinMismatch { .. }) => {}
+        match open_pinned_stream(&server, &pins, login.insecure_http).await {
+            Ok(_) => {}
+            Err(OpenError::PinMismatch { .. }) => return Some(Cause::OtherKey),
             Err(error) => away = Some(error.to_string()),
         }
     }

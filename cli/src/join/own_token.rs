@@ -50,7 +50,11 @@ pub(crate) async fn obtain(login: &Login, machine: &str) -> Result<Option<String
     let mut secret = [0; 16];
     getrandom::fill(&mut secret)
         .map_err(|error| Failure::failed(format!("failed to generate random bytes: {error}")))?;
-    let own = JoinToken::mint(secret, fingerprint);
+    let own = if given.requires_host_proof() {
+        JoinToken::mint_requiring_host_proof(secret, fingerprint)
+    } else {
+        JoinToken::mint(secret, fingerprint)
+    };
     let signed = LoginRequest::new(machine.parse().map_err(Failure::usage)?, &given, &own);
     let request = request(&server, login.cluster.as_deref().unwrap_or("default"), &signed);
     let (give_up, mut is_waiting) = (Instant::now() + RETRY_TIMEOUT, false);

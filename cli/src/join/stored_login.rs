@@ -3,6 +3,7 @@
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use meetpoint::Pins;
 use meetpoint_io::file::{AtomicFile, Mode};
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::token::JoinToken;
@@ -36,6 +37,12 @@ impl Login {
         let token = self.join_token.as_deref().and_then(|token| token.parse::<JoinToken>().ok());
         let of_token = token.and_then(|token| token.fingerprint());
         of_token.into_iter().chain(self.fingerprints.iter().copied()).collect()
+    }
+
+    /// Returns the pins with which a node of this login verifies the servers.
+    pub(crate) fn server_pins(&self) -> Pins {
+        let token = self.join_token.as_deref().and_then(|token| token.parse::<JoinToken>().ok());
+        Pins::of_server(&self.fingerprints, token.as_ref())
     }
 }
 

@@ -13,6 +13,7 @@ use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_na
 use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::sign::SigningKey;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 /// The certificate that a server presents, with the other arguments of [`ServerCertVerifier::verify_server_cert`].
@@ -85,6 +86,28 @@ pub fn issuer(certificate: &CertificateDer<'_>) -> Option<String> {
     let at = parsed.issuer().windows(COMMON_NAME.len()).position(|bytes| bytes == COMMON_NAME)?;
     let [_tag, len, value @ ..] = &parsed.issuer()[at + COMMON_NAME.len()..] else { return None };
     Some(String::from_utf8_lossy(value.get(..usize::from(*len))?).replace(char::is_control, ""))
+}
+
+/// Signs a message with the private key of a certificate. Returns `None` if that fails.
+#[must_use]
+pub fn sign(key: &dyn SigningKey, message: &[u8]) -> Option<Vec<u8>> {
+    let schemes = [
+        SignatureScheme::ECDSA_NISTP256_SHA256,
+        SignatureScheme::ECDSA_NISTP384_SHA384,
+        SignatureScheme::ED25519,
+        SignatureScheme::RSA_PSS_SHA256,
+    ];
+    key.choose_scheme(&schemes)?.sign(message).ok()
+}
+
+/// Verifies a signature from [`sign`]. The key is a DER-encoded `SubjectPublicKeyInfo`.
+#[must_use]
+pub fn verify(public_key: &[u8], message: &[u8], signature: &[u8]) -> bool {
+    let public_key = public_key.into();
+    let Ok(key) = webpki::RawPublicKeyEntity::try_from(&public_key) else { return false };
+
+    let algorithms = ring::default_provider().signature_verification_algorithms.all;
+    algorithms.iter().any(|algorithm| key.verify_signature(*algorithm, message, signature).is_ok())
 }
 
 /// When a certificate is valid, in seconds since 1970.
@@ -205,6 +228,25 @@ mod tests {
             TlsConnector::from(Arc::new(client.unwrap())).connect("server".try_into().unwrap(), near);
         let (connected, _) = tokio::join!(connecting, TlsAcceptor::from(Arc::new(server)).accept(far));
         connected.is_ok()
+    }
+
+    #[test]
+    fn a_signature_is_only_valid_for_its_key_and_message() {
+        let keys = [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384, &rcgen::PKCS_ED25519]
+            .map(|kind| {
+                let key =
+                    PrivatePkcs8KeyDer::from(rcgen::KeyPair::generate_for(kind).unwrap().serialize_der());
+                ring::sign::any_supported_type(&key.into()).unwrap()
+            });
+
+        for (signer, key) in keys.iter().enumerate() {
+            let signature = sign(&**key, b"message").unwrap();
+            for (verifier, key) in keys.iter().enumerate() {
+                let public_key = key.public_key().unwrap();
+                assert_eq!(verify(&public_key, b"message", &signature), signer == verifier);
+                assert!(!verify(&public_key, b"another message", &signature));
+            }
+        }
     }
 
     #[tokio::test]

@@ -38,6 +38,7 @@ pub mod code;
 pub mod delivery;
 pub mod directory;
 pub mod explain;
+pub mod host_proof;
 pub mod id;
 pub mod join;
 pub mod login;

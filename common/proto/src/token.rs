@@ -19,6 +19,11 @@ use crate::text::copied_code;
 /// Marks a minted token, and its layout.
 pub const PREFIX: &str = "mpj1";
 const SECRET_LEN: usize = 16;
+/// The last bytes of the secret of a token that requires a host proof.
+///
+/// Released nodes accept only one layout, so the mark has to be part of the secret. This leaves 112
+/// random bits, and marks one in 65,536 older tokens by chance.
+const HOST_PROOF_MARK: [u8; 2] = [0x6d, 0x02];
 /// Catches typing errors before they become "unknown token".
 const CHECKSUM_LEN: usize = 3;
 const MINTED_LEN: usize = SECRET_LEN + Fingerprint::LEN + CHECKSUM_LEN;
@@ -125,6 +130,20 @@ impl JoinToken {
             secret: secret.to_vec(),
             fingerprint: Some(fingerprint),
         }
+    }
+
+    /// Like [`Self::mint`], for a server that provides [host proofs](crate::host_proof).
+    #[must_use]
+    pub fn mint_requiring_host_proof(mut secret: [u8; SECRET_LEN], fingerprint: Fingerprint) -> Self {
+        secret[SECRET_LEN - HOST_PROOF_MARK.len()..].copy_from_slice(&HOST_PROOF_MARK);
+        Self::mint(secret, fingerprint)
+    }
+
+    /// Returns whether the token's server is known to provide [host proofs](crate::host_proof). If
+    /// so, a host that has neither the pinned key nor a proof is not that server.
+    #[must_use]
+    pub fn requires_host_proof(&self) -> bool {
+        self.fingerprint.is_some() && self.secret.ends_with(&HOST_PROOF_MARK)
     }
 
     /// The server's TLS fingerprint, in minted tokens.

@@ -31,6 +31,7 @@ use thiserror::Error;
 
 use crate::access::Permit;
 use crate::code::Code;
+use crate::host_proof::HostTrust;
 use crate::id::{DialBackNonce, Fingerprint, NodeId, PresenceId, Signature, TicketId};
 use crate::network::{EffectiveNetwork, Evidence, NatBehavior, NetworkClass};
 
@@ -401,6 +402,9 @@ pub enum ServerMessage {
     Seeds {
         /// As in [`Welcome::seeds`].
         seeds: Vec<String>,
+        /// As in [`Welcome::trust`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        trust: Option<HostTrust>,
     },
     /// Precedes the rejection of a node that has connected over loopback.
     Redirect {

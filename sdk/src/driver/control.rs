@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use meetpoint_agent::{Input, Limit, Trial};
+use meetpoint_proto::host_proof::HostTrust;
 use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{Code, addr};
 use tokio::sync::mpsc;
@@ -57,7 +58,7 @@ pub(super) struct ServerLink {
     is_websocket_silent: bool,
     closes_connections: ClosesConnections,
     /// The seeds in the latest welcome, until the agent has verified it.
-    welcome_seeds: Vec<String>,
+    welcome_seeds: (Vec<String>, Option<HostTrust>),
     event_sender: mpsc::Sender<(u64, ControlEvent)>,
     events: mpsc::Receiver<(u64, ControlEvent)>,
     trial_sender: mpsc::Sender<(usize, Trial)>,
@@ -76,7 +77,7 @@ impl ServerLink {
             route: None,
             is_websocket_silent: false,
             closes_connections: Arc::default(),
-            welcome_seeds: Vec::new(),
+            welcome_seeds: (Vec::new(), None),
             event_sender,
             events,
             trial_sender,
@@ -102,7 +103,7 @@ impl ServerLink {
         Arc::clone(&self.closes_connections)
     }
 
-    pub(super) fn take_welcome_seeds(&mut self) -> Vec<String> {
+    pub(super) fn take_welcome_seeds(&mut self) -> (Vec<String>, Option<HostTrust>) {
         std::mem::take(&mut self.welcome_seeds)
     }
 
@@ -292,8 +293,13 @@ impl Driver {
     /// Applies the parts of a server's message that concern the driver.
     fn inspect_message(&mut self, message: &ServerMessage) {
         match message {
-            ServerMessage::Welcome(welcome) => self.link.welcome_seeds.clone_from(&welcome.seeds),
-            ServerMessage::Seeds { seeds } if self.parts.agent.is_at_home() => self.replace_servers(seeds),
+            ServerMessage::Welcome(welcome) => {
+                self.link.welcome_seeds = (welcome.seeds.clone(), welcome.trust.clone());
+            }
+            ServerMessage::Seeds { seeds, trust } if self.parts.agent.is_at_home() => {
+                self.update_trust(seeds, trust.as_ref());
+                self.replace_servers(seeds);
+            }
             ServerMessage::Redirect { seeds } => self.follow_redirect(seeds),
             ServerMessage::PassRefused(refusal) => {
                 tracing::warn!(

@@ -2,6 +2,7 @@
 
 use meetpoint_agent::Input;
 use meetpoint_proto::SeedAddr;
+use meetpoint_proto::host_proof::HostTrust;
 use meetpoint_proto::secret::channel::MAX_SEEDS;
 
 use super::Driver;
@@ -13,9 +14,19 @@ impl Driver {
     /// Replaces the known seeds with those of a verified welcome. Foreign servers and older
     /// releases list none, in which case the known seeds are kept.
     pub(super) fn learn_servers(&mut self) {
-        let seeds = self.link.take_welcome_seeds();
+        let (seeds, trust) = self.link.take_welcome_seeds();
+        if self.parts.agent.is_at_home() {
+            self.update_trust(&seeds, trust.as_ref());
+        }
         if !seeds.is_empty() {
             self.replace_servers(&seeds);
+        }
+    }
+
+    /// Applies what the home server has said about the hosts of its seeds.
+    pub(super) fn update_trust(&self, seeds: &[String], trust: Option<&HostTrust>) {
+        if let Some(trust) = trust {
+            self.parts.servers.pins().update(trust, parse(seeds));
         }
     }
 

@@ -23,7 +23,7 @@ pub async fn examine_server(
     server: &ServerUrl,
     pin: Option<Fingerprint>,
 ) -> Result<Option<SocketAddr>, OpenError> {
-    let options = OpenOptions::new(Arc::default(), server, pin, true);
+    let options = OpenOptions::new(Arc::default(), server, pin.into_iter().collect(), true);
     match connect_with_deadline(&options, Instant::now() + OPEN_TIMEOUT).await {
         Ok(link) => Ok((options.egress.nat64.incoming(link.remote) != link.remote).then_some(link.remote)),
         Err(error) => Err(portal::diagnose(&options, error).await),

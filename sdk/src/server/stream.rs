@@ -30,6 +30,7 @@ use crate::network::egress::Egress;
 use crate::network::interfaces;
 
 mod error;
+mod host_proof;
 mod options;
 mod seed;
 mod tcp;
@@ -41,20 +42,13 @@ use tcp::Connected;
 
 impl OpenOptions {
     /// The options of a program that is no node.
-    pub(super) fn new(
-        egress: Arc<Egress>,
-        server: &ServerUrl,
-        pin: Option<Fingerprint>,
-        insecure_http: bool,
-    ) -> Self {
-        Self {
-            server: server.clone(),
-            tls_name: None,
-            pins: pin.into_iter().collect(),
-            insecure_http,
-            secrets: Arc::default(),
-            egress,
-        }
+    pub(super) fn new(egress: Arc<Egress>, server: &ServerUrl, pins: Pins, insecure_http: bool) -> Self {
+        Self { server: server.clone(), tls_name: None, pins, insecure_http, secrets: Arc::default(), egress }
+    }
+
+    /// Returns the name that the server's certificate must be valid for.
+    fn name(&self) -> &str {
+        self.tls_name.as_deref().unwrap_or(&self.server.host)
     }
 }
 
@@ -79,7 +73,8 @@ pub(crate) struct Link {
 ///
 /// * TLS is used if the URL scheme is `https`, or if `pin` is set.
 /// * `pin` is the fingerprint of the server's public key. The server is trusted if its key matches
-///   `pin`, or if its certificate is trusted by the system's root certificates.
+///   `pin`. A host with another key needs a certificate that the system trusts, and must relay a
+///   proof from the pinned server that it is not a seed.
 /// * Without TLS, the server must be on the local machine, unless `insecure_http` is `true`.
 ///
 /// # Errors
@@ -101,7 +96,21 @@ pub async fn open_stream(
     pin: Option<Fingerprint>,
     insecure_http: bool,
 ) -> Result<ServerStream, OpenError> {
-    open_through(Arc::default(), server, pin, insecure_http).await
+    open_pinned_stream(server, &Pins::of_server(pin.as_slice(), None), insecure_http).await
+}
+
+/// Like [`open_stream`], but accepts a server in the same way as a node that has these pins.
+///
+/// # Errors
+///
+/// Fails in the same cases as [`open_stream`].
+#[doc(hidden)]
+pub async fn open_pinned_stream(
+    server: &ServerUrl,
+    pins: &Pins,
+    insecure_http: bool,
+) -> Result<ServerStream, OpenError> {
+    open_through(Arc::default(), server, pins.clone(), insecure_http).await
 }
 
 /// Like [`open_stream`], but never sends anything outside the private network.
@@ -114,16 +123,16 @@ pub async fn open_stream(
 /// and otherwise fails in the same cases as [`open_stream`].
 #[doc(hidden)]
 pub async fn open_private_stream(server: &ServerUrl) -> Result<ServerStream, OpenError> {
-    open_through(Arc::new(Egress::new(true)), server, None, true).await
+    open_through(Arc::new(Egress::new(true)), server, Pins::default(), true).await
 }
 
 async fn open_through(
     egress: Arc<Egress>,
     server: &ServerUrl,
-    pin: Option<Fingerprint>,
+    pins: Pins,
     insecure_http: bool,
 ) -> Result<ServerStream, OpenError> {
-    let options = OpenOptions::new(egress, server, pin, insecure_http);
+    let options = OpenOptions::new(egress, server, pins, insecure_http);
     let mut opened = stream(&options).await;
     if matches!(opened, Err(OpenError::TimedOut { stage: OpenStage::Resolve, .. })) {
         // The look-up goes on, and its answer serves the second attempt.
@@ -194,28 +203,51 @@ fn connect_offering<'a>(
     deadline: Instant,
 ) -> BoxFuture<'a, Result<Link, OpenError>> {
     Box::pin(async move {
-        let server = &options.server;
-        let late = |stage| move |_elapsed| OpenError::TimedOut { server: server.clone(), stage };
-
-        let secure = server.tls || !options.pins.is_empty();
-        let stays_local = !secure && !options.insecure_http;
-        let Connected { tcp, local, remote } =
-            tcp::connect(&options.egress, server, secure, stays_local, deadline).await?;
-        let (stream, binding, unproven): (Box<dyn ByteStream>, _, _) = if secure {
-            let opened = match timeout_at(deadline, secured(options, tcp, protocols))
-                .await
-                .map_err(late(OpenStage::Tls))?
-            {
-                Ok(opened) => opened,
-                Err(error) => return Err(seed::diagnose(options, error, deadline).await),
+        let mut is_tolerated = false;
+        loop {
+            let (link, key) = open_link(options, protocols, deadline).await?;
+            let key = match key {
+                Some(key) if !is_tolerated && !host_proof::is_accepted(options, key) => key,
+                _ => return Ok(link),
             };
-            let binding = secret_trust::channel_binding(opened.0.get_ref().1);
-            (Box::new(opened.0), binding, opened.1)
-        } else {
-            (tcp, None, None)
-        };
-        Ok(Link { stream, local, remote, secure, binding, unproven })
+
+            let late =
+                |_elapsed| OpenError::TimedOut { server: options.server.clone(), stage: OpenStage::Tls };
+            let check = Box::pin(host_proof::check(options, link.stream, key));
+            is_tolerated = timeout_at(deadline, check).await.map_err(late)??;
+        }
     })
+}
+
+/// Opens one connection. If it uses TLS, also returns the fingerprint of the host's key.
+async fn open_link(
+    options: &OpenOptions,
+    protocols: &'static [&'static [u8]],
+    deadline: Instant,
+) -> Result<(Link, Option<Fingerprint>), OpenError> {
+    let server = &options.server;
+    let secure = server.tls || !options.pins.is_empty();
+    let stays_local = !secure && !options.insecure_http;
+    let Connected { tcp, local, remote } =
+        tcp::connect(&options.egress, server, secure, stays_local, deadline).await?;
+    if !secure {
+        return Ok((Link { stream: tcp, local, remote, secure, binding: None, unproven: None }, None));
+    }
+
+    let late = |_elapsed| OpenError::TimedOut { server: server.clone(), stage: OpenStage::Tls };
+    let (stream, unproven) =
+        match timeout_at(deadline, secured(options, tcp, protocols)).await.map_err(late)? {
+            Ok(opened) => opened,
+            Err(error) => return Err(seed::diagnose(options, error, deadline).await),
+        };
+
+    let session = stream.get_ref().1;
+    let binding = secret_trust::channel_binding(session);
+    let certificate = session.peer_certificates().and_then(<[_]>::first);
+    let key = certificate.ok_or(rustls::Error::NoCertificatesPresented).and_then(tls::fingerprint);
+    let key = key.map_err(|source| OpenError::Untrusted { server: server.clone(), source })?;
+
+    Ok((Link { stream: Box::new(stream), local, remote, secure, binding, unproven }, Some(key)))
 }
 
 /// One address elsewhere is enough to refuse: which of them answers first is chance.
@@ -226,8 +258,8 @@ pub(crate) fn refuse_remote(addresses: &[SocketAddr]) -> Result<(), OpenError> {
     }
 }
 
-/// Connects to another port of a server: by TLS with the same verification, or without TLS for data that is encrypted
-/// already.
+/// Connects to a TURN port, with or without TLS. The relayed data is encrypted already, and TURN
+/// does not reveal its password, so a trusted certificate needs no host proof here.
 ///
 /// # Errors
 /// [`OpenError`]; nothing stays open.
@@ -274,8 +306,8 @@ async fn secured_as(
     let failed = |source: io::Error| OpenError::Tls { server: server.clone(), source };
     let config = tls::client_config(pins, options.egress.roots.clone(), protocols, unverified)
         .map_err(|error| failed(io::Error::other(error)))?;
-    let name = options.tls_name.clone().unwrap_or_else(|| server.host.clone());
-    let name = ServerName::try_from(name).map_err(|error| failed(io::Error::other(error)))?;
+    let name =
+        ServerName::try_from(options.name().to_owned()).map_err(|error| failed(io::Error::other(error)))?;
     TlsConnector::from(Arc::new(config)).connect(name, tcp).await.map_err(|error| tls_error(server, error))
 }
 

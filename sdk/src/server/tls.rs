@@ -6,8 +6,8 @@
 //!   then ignored, so the server can be reached under any host name. The server can also renew a
 //!   self-signed certificate, as long as it keeps the same key.
 //! * It is valid for the host name and signed by a CA that the system trusts, as with any web
-//!   server. This applies even if the node has a fingerprint, so an operator can switch to a
-//!   publicly trusted certificate without issuing new tokens to every node.
+//!   server. If the node has a fingerprint, the server must also confirm the host before the node
+//!   uses the connection, because a seed can have such a certificate too (`stream/host_proof.rs`).
 //!
 //! A node that has a cluster secret but no fingerprint also accepts any other certificate. In that
 //! case, the node reveals nothing about itself until the server has proven that it knows the secret
@@ -32,6 +32,7 @@ mod trust;
 
 pub use trust::Pins;
 use trust::UnknownIssuer;
+pub(crate) use trust::UnprovenHost;
 
 /// The control channel is a WebSocket, which starts as HTTP/1.1 (RFC 6455, section 1.7). The second name is that of STUN and
 /// TURN (RFC 7443), for servers whose TURN port is opened by the same function; HTTP servers ignore it.
@@ -77,7 +78,7 @@ pub(crate) fn pin_mismatch(error: &Error) -> Option<&PinMismatch> {
 }
 
 /// SHA-256 over the certificate's SubjectPublicKeyInfo.
-fn fingerprint(certificate: &CertificateDer<'_>) -> Result<Fingerprint, Error> {
+pub(crate) fn fingerprint(certificate: &CertificateDer<'_>) -> Result<Fingerprint, Error> {
     let spki = ParsedCertificate::try_from(certificate)?.subject_public_key_info();
     Ok(Fingerprint::from_bytes(Sha256::digest(spki.as_ref()).into()))
 }

@@ -223,6 +223,11 @@ impl Pool {
         self.secrets.set(secrets);
     }
 
+    /// The pins that all servers share.
+    pub(crate) const fn pins(&self) -> &Pins {
+        &self.pins
+    }
+
     pub(crate) fn get(&self, server: usize) -> Option<&OpenOptions> {
         self.servers.get(server).map(|member| &member.options)
     }

@@ -99,6 +99,7 @@ impl BrokerTask {
     pub(super) fn add_seeds_to_welcome(&self, welcome: &mut Welcome) {
         let Ok(cluster) = self.service.cluster(&welcome.certificate.cluster) else { return };
 
+        welcome.trust = Some(self.service.host_trust());
         if cluster.seeds.iter().filter(|seed| seed.approved).count() > 1 {
             welcome.seeds = cluster.seeds_for(welcome.observed.ip());
         }
@@ -110,7 +111,8 @@ impl BrokerTask {
         let Ok(cluster) = self.service.cluster(cluster.as_str()) else { return };
 
         let seeds = self.sites.advertised_seeds(&cluster, source);
-        self.deliver(conn, Outgoing::Message(Box::new(ServerMessage::Seeds { seeds })));
+        let trust = Some(self.service.host_trust());
+        self.deliver(conn, Outgoing::Message(Box::new(ServerMessage::Seeds { seeds, trust })));
     }
 
     /// Tells a node that connected over loopback which addresses to join through instead.

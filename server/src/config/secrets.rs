@@ -101,7 +101,7 @@ pub(crate) fn join_token(
     let stored = data.read(JOIN_TOKEN)?.map(|text| text.parse::<JoinToken>()).transpose()?;
     let token = match &stored {
         Some(stored) => stored.with_fingerprint(fingerprint),
-        None => JoinToken::mint(random::bytes()?, fingerprint),
+        None => JoinToken::mint_requiring_host_proof(random::bytes()?, fingerprint),
     };
     if stored.is_none_or(|stored| stored.reveal() != token.reveal()) {
         data.write_secret(JOIN_TOKEN, &format!("{}\n", token.reveal()))?;

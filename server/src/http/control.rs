@@ -18,6 +18,7 @@
 
 pub(crate) mod buffer;
 pub(crate) mod frames;
+pub(crate) mod host_proof;
 mod inline_relay;
 pub(crate) mod join_limiter;
 mod join_progress;

@@ -39,6 +39,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use sha2::{Digest, Sha256};
 use thiserror::Error;
+use tokio::sync::Notify;
 
 use crate::config::data_dir::files::{TLS_CERT, TLS_FOLDER, TLS_KEY};
 use crate::config::data_dir::{DataDir, DataError, details_of};
@@ -61,6 +62,8 @@ pub(crate) struct Identity {
     /// The host by which clients reach the server. The operator's certificate should name it.
     host: OnceLock<Host>,
     automatic: Arc<Automatic>,
+    /// Notified when a reload has replaced the key.
+    rekeyed: Notify,
 }
 
 /// Certificate and key, ready for use.
@@ -182,6 +185,7 @@ impl Identity {
             refused: Mutex::default(),
             host: OnceLock::new(),
             automatic: Arc::default(),
+            rekeyed: Notify::new(),
         }
     }
 
@@ -207,6 +211,18 @@ impl Identity {
         self.current.read().fingerprint
     }
 
+    /// Signs a message. Returns the key's fingerprint, the public key in DER, and the signature.
+    pub(crate) fn sign(&self, message: &[u8]) -> Option<(Fingerprint, Vec<u8>, Vec<u8>)> {
+        let current = self.current.read();
+        let key = &*current.certified.key;
+        Some((current.fingerprint, key.public_key()?.to_vec(), meetpoint_io::tls::sign(key, message)?))
+    }
+
+    /// Waits until a reload has replaced the key. Only one task may wait for this.
+    pub(crate) async fn rekeyed(&self) {
+        self.rekeyed.notified().await;
+    }
+
     /// SHA-256 over the certificate in use, as browsers show it: pairs of hexadecimal digits.
     pub(crate) fn certificate_sha256(&self) -> String {
         let current = self.current.read();
@@ -225,6 +241,7 @@ impl Identity {
         let mut current = self.current.write();
         let (before, after) = (current.fingerprint, next.fingerprint);
         let reloaded = if before != after {
+            self.rekeyed.notify_one();
             Reloaded::Rekeyed { before, after }
         } else if current.certified.cert != next.certified.cert {
             Reloaded::Renewed

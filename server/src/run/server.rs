@@ -39,14 +39,13 @@ use crate::http::api::status::StunPorts;
 use crate::http::listener::serve::{Listener, PROTOCOLS};
 use crate::http::state::member::Member;
 use crate::http::state::missing_relay;
-use crate::http::state::{Access, AppState, Diagnostics, Keys, Stun};
+use crate::http::state::{Access, AppState, Diagnostics, Stun};
 use crate::lifecycle::config_reload::{ConfigSource, ServiceTargets};
 use crate::lifecycle::controls::Controls;
 use crate::lifecycle::drain::Drain;
 use crate::lifecycle::reload_handle::ReloadHandle;
 use crate::net::identity::Identity;
 use crate::relay::{self, TurnEnds, TurnServer};
-use crate::service::api_tokens::ApiTokens;
 use crate::service::broker_channel::{self, BrokerEnd};
 use crate::service::programs::Programs;
 use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service, ServiceError};
@@ -65,8 +64,8 @@ use sockets::{Sockets, start_turn};
 #[cfg(feature = "replication")]
 pub(crate) use start::prepare_files;
 use start::{
-    check_data, decide, establish, note_start, open_service, own_seed, seed_identity, service_context,
-    usable_join_token,
+    check_data, decide, establish, establish_keys, note_start, open_service, own_seed, seed_identity,
+    service_context,
 };
 use tasks::ServerTasks;
 
@@ -146,14 +145,10 @@ impl Server {
         let context = service_context(&config, &sockets, &data, &handle, &raft_group);
         let service = open_service(&config, &store, context, &tasks.core).await?;
 
-        let seed_identity = Arc::new(seed_identity(&config, &sockets, &decision.verdict, &data)?);
-        let join_token =
-            usable_join_token(&config, &data, &identity, &service, history.as_deref(), started).await?;
-        let (api_tokens, admin_token) =
-            ApiTokens::establish(&config, &data, &service, history, started).await?;
-        let info = Info::new(&config, &sockets, &decision, cluster, &identity, join_token, admin_token);
-        let api_tokens = Arc::new(api_tokens);
-        let keys = Keys { identity, seed_identity, api_tokens, raft_secret: config.raft_secret.clone() };
+        let seed_identity = seed_identity(&config, &sockets, &decision.verdict, &data)?;
+        let (keys, join_token, admin_token) =
+            establish_keys(&config, &data, identity, seed_identity, &service, history, started).await?;
+        let info = Info::new(&config, &sockets, &decision, cluster, &keys.identity, join_token, admin_token);
 
         let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, .. } = sockets;
         let context = addons::Context {

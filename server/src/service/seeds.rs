@@ -31,6 +31,7 @@ use crate::util::clock::UnixMs;
 
 use edit::{Edited, Seeds, approve, delete, is_same_endpoint, put, register, with_verification_result};
 pub(super) use edit::{apply, base_row, effective, registered_name};
+pub(super) use invitations::LABEL as INVITATION_LABEL;
 pub(crate) use invitations::LinkRequest;
 
 /// An operator's request to add or replace a seed.

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use sqlx::SqliteConnection;
 
 use super::audit::{Action, Actor, record};
+use super::host_proofs::HOST_PROOF_SCHEMA;
 use super::{Cluster, Service, ServiceError};
 use crate::store::tokens::{self, TokenKind, TokenRow};
 use crate::store::{attestations, credentials, nodes};
@@ -93,7 +94,11 @@ impl Service {
         new: NewToken,
         fingerprint: Fingerprint,
     ) -> Result<(TokenRow, JoinToken), ServiceError> {
-        let token = JoinToken::mint(random::bytes()?, fingerprint);
+        let token = match self.require_schema(HOST_PROOF_SCHEMA).await {
+            Ok(()) => JoinToken::mint_requiring_host_proof(random::bytes()?, fingerprint),
+            Err(ServiceError::OlderServers) => JoinToken::mint(random::bytes()?, fingerprint),
+            Err(error) => return Err(error),
+        };
         let row = self.register_token(now, actor, cluster, new, &token).await?;
         Ok((row, token))
     }

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod enrolment;
+mod host_proofs;
 mod linked;
 mod proxies;
 mod regions;

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use meetpoint::{ServerStream, ServerUrl};
+use meetpoint::{Pins, ServerStream, ServerUrl};
 use meetpoint_io::http::{self, Method, Request, Response, StatusCode, StreamedResponse};
 use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::id::Fingerprint;
@@ -45,7 +45,7 @@ pub(crate) enum Access {
 /// A server's address, with the token for calls to it.
 pub(crate) struct Client {
     pub(crate) server: ServerUrl,
-    fingerprint: Option<Fingerprint>,
+    pins: Pins,
     insecure_http: bool,
     token: Option<Token>,
 }
@@ -86,9 +86,17 @@ impl Client {
         };
 
         let recorded = local.and_then(|local| local.pin());
-        let fingerprint =
-            args.fingerprint.or_else(|| own_fingerprint(&server, &args.admin_token_file)).or(recorded);
-        Ok(Self { server, fingerprint, insecure_http: args.insecure_http, token })
+        let pins = match args.fingerprint {
+            Some(fingerprint) => Pins::of_server(&[fingerprint], None),
+            // These are only found for an address of this machine, which is not a remote seed.
+            None => own_fingerprint(&server, &args.admin_token_file).or(recorded).into_iter().collect(),
+        };
+        Ok(Self { server, pins, insecure_http: args.insecure_http, token })
+    }
+
+    /// Verifies the server using these pins, unless there are none.
+    pub(crate) fn with_pins(self, pins: Pins) -> Self {
+        if pins.is_empty() { self } else { Self { pins, ..self } }
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
@@ -263,7 +271,7 @@ impl Client {
     }
 
     async fn connect(&self) -> Result<ServerStream, Failure> {
-        let stream = meetpoint::open_stream(&self.server, self.fingerprint, self.insecure_http).await;
+        let stream = meetpoint::open_pinned_stream(&self.server, &self.pins, self.insecure_http).await;
         stream.map_err(|error| {
             Failure::no_server(format!(
                 "{error} (to use a different server, set --server or MEETPOINT_SERVER)"

@@ -143,7 +143,7 @@ impl Inviter {
     }
 
     async fn show_lines(&self, invitation: &JoinToken) -> Result<(), Failure> {
-        let server = address::with_pin(&self.url, invitation).await?;
+        let server = address::with_pin(&self.client, &self.url, invitation).await?;
         let offers = self.args.offers.iter().map(ToString::to_string).collect();
         self.print(&Lines::new(server, invitation, &self.args.at.cluster, offers))
     }

@@ -451,6 +451,7 @@ impl Broker {
             // The server fills in these fields, because the broker has no access to the registry.
             leaderless: false,
             seeds: Vec::new(),
+            trust: None,
         };
         let needs_credential = welcome.effective == EffectiveNetwork::Public && welcome.stun.is_none();
 

@@ -10,6 +10,7 @@ use super::{
     CertificateText, FrameDigest, MAX_CAPABILITIES, MAX_METADATA, MAX_METADATA_BYTES, REVISION,
     RevocationText, StunAccess,
 };
+use crate::host_proof::HostTrust;
 use crate::id::{
     InstanceId, Mac, NodeId, Nonce, PresenceId, PublicKey, ResumeToken, SecretId, Signature, TokenId,
 };
@@ -269,4 +270,7 @@ pub struct Welcome {
     /// The cluster's servers as `name@host:port`, if it has several. At most [`MAX_SEEDS`](crate::secret::channel::MAX_SEEDS).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<String>,
+    /// How to verify the hosts of the seeds. Servers of earlier releases omit this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trust: Option<HostTrust>,
 }

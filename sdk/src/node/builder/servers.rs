@@ -149,6 +149,9 @@ impl Builder {
     /// the node has a cluster secret, or if its join token already contains the fingerprint. If you
     /// add several fingerprints, each server may match any of them.
     ///
+    /// A host with another key, such as a reverse proxy, needs a trusted certificate. The pinned
+    /// server must also confirm that the host is not a seed, which the node checks automatically.
+    ///
     /// # Examples
     ///
     /// ```no_run

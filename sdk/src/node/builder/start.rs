@@ -225,11 +225,6 @@ impl Builder {
         SocketAddr::new(ip, port.unwrap_or(0))
     }
 
-    /// Returns the fingerprints of the server certificates that the node accepts.
-    fn pins(&self, token: Option<&JoinToken>) -> Pins {
-        self.fingerprints.iter().copied().chain(token.and_then(JoinToken::fingerprint)).collect()
-    }
-
     fn assemble(
         self,
         servers: &[Server],
@@ -249,7 +244,7 @@ impl Builder {
         let key = self.node_key()?;
         let io = |error: &dyn std::fmt::Display| StartError::Io(error.to_string());
         let sealed = self.expect == Some(ClusterNetwork::Private);
-        let pins = self.pins(token.as_ref());
+        let pins = Pins::of_server(&self.fingerprints, token.as_ref());
         let (mux, stun) = bind(&key, bind_addr, sealed, self.max_peers, &egress).map_err(|e| io(&e))?;
         let allowlist = Arc::new(PeerAllowlist::new(mux.paths().capacity()));
         let (quic, acceptor) =

@@ -148,8 +148,8 @@ pub enum OpenError {
         /// The stage that was in progress when the timeout expired.
         stage: OpenStage,
     },
-    /// The server's key does not match any pinned fingerprint, and its certificate is not trusted
-    /// by the system's root certificates either.
+    /// The host's key does not match any pinned fingerprint. Either its certificate is not trusted,
+    /// or the pinned server has not confirmed that the host belongs to it.
     #[error(
         "the server's certificate does not match the token's fingerprint (expected {expected}, found \
          {found}): {}",
@@ -312,6 +312,10 @@ fn mismatch_hint(pins: &Pins) -> String {
                         changed, or the connection may have been intercepted; get a new token from \
                         the operator. If you specified a fingerprint, compare it with the one that \
                         `meetpoint status` shows on the server";
+    if let Some(reason) = pins.unproven {
+        return reason.to_string();
+    }
+
     pins.refused_issuer
         .as_ref()
         .map_or_else(|| HINT.to_owned(), |issuer| format!("{issuer}. Otherwise, {HINT}"))

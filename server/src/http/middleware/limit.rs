@@ -116,9 +116,11 @@ impl UnauthenticatedLimiter {
     }
 }
 
-/// Whether a node asks for its session of logs or of the relay. Like control channels, those of all nodes behind one address are opened at once.
+/// Returns whether a node requests a host proof, or a session of logs or of the relay. Like control
+/// channels, all nodes behind one address may request these at the same time.
 fn is_session(path: &str) -> bool {
     path.starts_with(RELAY_PATH)
+        || path == meetpoint_proto::host_proof::PATH
         || path
             .split('/')
             .nth(3)

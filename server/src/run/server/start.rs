@@ -17,13 +17,15 @@ use super::sockets::Sockets;
 use crate::config::data_dir::{DataDir, check_files, files};
 use crate::config::secrets;
 use crate::config::token_history::{self, TokenHistory};
-use crate::config::{ConfigError, RegisterWith, ServeConfig};
+use crate::config::{ConfigError, RegisterWith, Secret, ServeConfig};
+use crate::http::state::Keys;
 use crate::http::state::raft_group::RaftGroup;
 use crate::net::addresses::check_public_host;
 use crate::net::identity::Identity;
 use crate::seeds::registrar::Registrar;
 use crate::seeds::seed_identity::SeedIdentity;
 use crate::seeds::{self, LocalAddrs, Verdict};
+use crate::service::api_tokens::ApiTokens;
 use crate::service::broker_channel::BrokerHandle;
 use crate::service::{
     self, Action, Actor, DEFAULT_CLUSTER, Established, Service, ServiceContext, ServiceError, StartToken,
@@ -219,8 +221,32 @@ pub(super) async fn note_start(
     service::note(store, now, Actor::SERVER, Action::ServerStart, DEFAULT_CLUSTER.to_owned(), detail).await
 }
 
+/// Registers the server's keys and tokens, and revokes those that they replace. Also returns the
+/// join token unless it is revoked, and the admin token if it was generated now.
+pub(super) async fn establish_keys(
+    config: &ServeConfig,
+    data: &Arc<DataDir>,
+    identity: Arc<Identity>,
+    seed_identity: SeedIdentity,
+    service: &Service,
+    history: Option<Arc<TokenHistory>>,
+    now: UnixMs,
+) -> Result<(Keys, Option<JoinToken>, Option<Secret>), StartError> {
+    service.delegate(&identity, seed_identity.public_key()).await?;
+    let join_token = usable_join_token(config, data, &identity, service, history.as_deref(), now).await?;
+    let (api_tokens, admin_token) = ApiTokens::establish(config, data, service, history, now).await?;
+
+    let keys = Keys {
+        identity,
+        seed_identity: Arc::new(seed_identity),
+        api_tokens: Arc::new(api_tokens),
+        raft_secret: config.raft_secret.clone(),
+    };
+    Ok((keys, join_token, admin_token))
+}
+
 /// Reads or creates the server's own join token, and registers it. `None` if it is revoked.
-pub(super) async fn usable_join_token(
+async fn usable_join_token(
     config: &ServeConfig,
     data: &DataDir,
     identity: &Identity,

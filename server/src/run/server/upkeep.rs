@@ -18,8 +18,8 @@ use crate::util::clock::UnixMs;
 pub(crate) const RETURN_TIMEOUT: Duration = Duration::from_secs(600);
 /// How often to look for credential secrets that are no longer needed: it compares a few numbers in memory.
 const RETIRE_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause after the registry has failed to drop a secret.
-const RETIRE_PAUSE: Duration = Duration::from_secs(60);
+/// The pause after the registry has failed to drop a secret or to store a key.
+const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// How often the audit log is shortened.
 const SHORTEN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 /// The pause between two transactions that drop many entries, so that others can write.
@@ -49,6 +49,7 @@ impl Upkeep {
         let work = async {
             tokio::join!(
                 self.retire_secrets(),
+                self.delegate_new_keys(),
                 self.forget_unseen(),
                 self.shorten_audit(),
                 self.note_present(),
@@ -69,7 +70,21 @@ impl Upkeep {
             tick.tick().await;
             if let Err(error) = self.app.service.drop_unneeded_relay_secrets(UnixMs::now()).await {
                 warn!(%error, "failed to remove obsolete TURN credential secret; the secret remains valid");
-                sleep(RETIRE_PAUSE).await;
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    /// Stores the delegation of each TLS key that a reload brings.
+    async fn delegate_new_keys(&self) {
+        let keys = &self.app.keys;
+        loop {
+            keys.identity.rekeyed().await;
+            while let Err(error) =
+                self.app.service.delegate(&keys.identity, keys.seed_identity.public_key()).await
+            {
+                warn!(%error, "failed to register the new TLS key; retrying");
+                sleep(RETRY_PAUSE).await;
             }
         }
     }

@@ -6,6 +6,7 @@
 //! Until then, the seed has no effect on the cluster.
 
 use std::net::IpAddr;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use meetpoint_proto::access::Attributes;
@@ -28,15 +29,15 @@ use crate::service::audit::{Action, Actor};
 use crate::service::clusters::store_limits;
 use crate::service::tokens::{MAX_TOKENS, add};
 use crate::service::{NewToken, Service, ServiceError};
-use crate::store::Tx;
 use crate::store::clusters::{ClusterId, ClusterLimits};
 use crate::store::seeds::{Placement, SeedRow, invited_placement, set_invited_placement};
 use crate::store::tokens::{self, TokenRow};
+use crate::store::{Tx, host_proofs};
 use crate::types::seed_host::lookup;
 use crate::util::clock::UnixMs;
 
 /// The label that marks a token as an invitation. Only the operator can choose labels.
-const LABEL: &str = "seed invitation";
+pub(in crate::service) const LABEL: &str = "seed invitation";
 /// How long an invitation can be used: time to rent and set up a machine.
 const LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -79,10 +80,11 @@ impl Service {
         let token = invitation.token();
         let row = new.row(now, token.id(), token.public_key());
         let act = AuditedEdit { actor: *actor, action: Action::SeedPut, seed: invitation.name.clone() };
-        let stored = self.store.write(move |tx| {
+        let stored = self.store.write::<_, ServiceError, _>(move |tx| {
             Box::pin(async move {
                 withdraw(tx, cluster.id, &act.seed, now).await?;
                 add(tx, now, &act.actor, &cluster, &row, Attributes::default()).await?;
+                host_proofs::note_invitations(tx, LABEL).await?;
                 if let Some(addr) = addr {
                     let edit = |seeds: &mut Seeds| list(cluster.kind, seeds, addr, placement, &ips, now);
                     let detail = act.detail(&apply(tx, cluster.id, cluster.kind, now, edit).await?);
@@ -93,7 +95,10 @@ impl Service {
                 Ok(row)
             })
         });
-        stored.await
+        let row = stored.await?;
+
+        self.has_invited_seed.store(true, Ordering::Relaxed);
+        Ok(row)
     }
 
     /// Accepts a seed by its pinned key or by an open invitation, and stores that it is up.

@@ -146,6 +146,7 @@ impl MaliciousServer {
             leaderless: false,
             has_rules: false,
             seeds: Vec::new(),
+            trust: None,
         };
         send(&mut socket, &ServerMessage::Welcome(Box::new(welcome)));
         Session { liar: self, socket, hello: *hello, tickets: 0 }

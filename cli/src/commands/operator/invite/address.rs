@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use meetpoint::{ServerUrl, open_stream};
 use meetpoint_proto::JoinToken;
-use meetpoint_proto::id::Nonce;
+use meetpoint_proto::host_proof::{Request, Response, parse_host};
+use meetpoint_proto::id::{Fingerprint, Nonce};
 use meetpoint_proto::url::segment;
 use meetpoint_proto::vouch::PROOF_PATH;
 use meetpoint_server::invitation::ServerAddress;
@@ -65,13 +66,37 @@ pub(super) async fn near(client: &Client) -> Option<String> {
     None
 }
 
-/// The server at this URL, with the invitation's pin unless a certificate authority vouches for it.
-pub(super) async fn with_pin(url: &str, invitation: &JoinToken) -> Result<ServerAddress, Failure> {
+/// Returns the server at this URL. It includes the invitation's pin, unless the host has a trusted
+/// certificate and cannot be a seed.
+pub(super) async fn with_pin(
+    client: &Client,
+    url: &str,
+    invitation: &JoinToken,
+) -> Result<ServerAddress, Failure> {
     let secure_url = format!("https://{}", url.parse::<ServerUrl>().map_err(Failure::usage)?.authority());
     let server = secure_url.parse().map_err(Failure::usage)?;
     let is_vouched_for = matches!(timeout(TRUST_TIMEOUT, open_stream(&server, None, false)).await, Ok(Ok(_)));
-    let pin = invitation.fingerprint().filter(|_| !is_vouched_for);
+
+    let pin = match invitation.fingerprint() {
+        Some(pin) if !is_vouched_for || may_be_seed(client, &server, pin).await? => Some(pin),
+        _ => None,
+    };
     Ok(ServerAddress { url: url.to_owned(), secure_url, pin })
+}
+
+/// Returns whether the server declines to confirm a host as its own. Older servers cannot be asked.
+async fn may_be_seed(client: &Client, server: &ServerUrl, pin: Fingerprint) -> Result<bool, Failure> {
+    let authority = server.authority();
+    let Some(host) = authority.rsplit_once(':').and_then(|(host, _)| parse_host(host)) else {
+        return Ok(true);
+    };
+
+    // The client has authenticated the server, so the response needs no verification.
+    let key = Fingerprint::from_bytes([0; Fingerprint::LEN]);
+    let request = Request { nonce: Nonce::from_bytes([0; Nonce::LEN]), host, key, pins: vec![pin] };
+    let Some(response) = client.find(&request.target()).await? else { return Ok(false) };
+
+    Ok(matches!(parse(&response)?, Response::Seed | Response::UnknownHost))
 }
 
 fn url(host: &str, port: u16) -> String {

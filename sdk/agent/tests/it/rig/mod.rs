@@ -258,6 +258,7 @@ impl Rig {
             leaderless: false,
             has_rules: false,
             seeds: Vec::new(),
+            trust: None,
         }
     }
 

@@ -9,6 +9,7 @@ use axum::http::header::HOST;
 use axum::http::uri::Authority;
 use futures_util::future::join_all;
 use meetpoint_io::dial::Dial;
+use meetpoint_proto::host_proof::parse_host;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_relay::machine_ips;
 use rustls::pki_types::ServerName;
@@ -18,6 +19,7 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use crate::http::App;
+use crate::http::control::host_proof::{Owner, owner};
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::net::unverified_tls::unverified_connector;
 use crate::service::Cluster;
@@ -99,9 +101,12 @@ pub(crate) async fn find(
             )
         })?,
     };
-    // Another certificate is a proxy's, and a line without a pin leaves it to the machine's certificate authorities to vouch for it.
+
+    // A command without a pin relies on the machine's certificate authorities. That is necessary
+    // for a proxy, but would let a seed with a trusted certificate supply the installation script.
+    let is_own_host = parse_host(&endpoint.host).is_some_and(|host| owner(app, &host) == Owner::Server);
     let shown = timeout(PROBE_TIMEOUT, endpoint.fingerprint()).await.ok().flatten();
-    let pin = shown.is_none_or(|shown| shown == own).then_some(own);
+    let pin = (!is_own_host || shown.is_none_or(|shown| shown == own)).then_some(own);
     Ok(ServerAddress { url: endpoint.url(), secure_url: endpoint.url(), pin })
 }
 
