@@ -8,7 +8,7 @@ info:
 
        `docker cp meetpoint:/data/meetpoint-data/admin-token - | tar -xOf -`
 
-    2. **Register a seed.** Under **seeds**, open `PUT /v1/clusters/{cluster}/seeds/{name}`, click **Try it out**, set `host` to this server's public address, and click **Execute**.
+    2. **Register a seed.** Under **seeds**, open `PUT /v1/clusters/{cluster}/seeds/{name}`, click **Try it out**, set `host` to this server's public address, and click **Execute**. With `"relay": true`, the server also relays between nodes that have no direct path.
 
     3. **Create relay credentials.** Under **relay**, `POST /v1/relay/credentials` returns the `iceServers` for a WebRTC client. If a call fails, `GET /v1/relay/refusals` shows what the relay has rejected.
 
@@ -7679,6 +7679,7 @@ paths:
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
                   region: eu
+                  relay: false
                   state: open
                   status: up
                   verified_unix_ms: 1795321538536
@@ -7762,6 +7763,7 @@ paths:
                 public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 reason: null
                 region: eu
+                relay: false
                 state: open
                 status: up
                 verified_unix_ms: 1795321538536
@@ -7787,6 +7789,7 @@ paths:
                 public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 reason: null
                 region: eu
+                relay: false
                 state: open
                 status: up
                 verified_unix_ms: 1795321538536
@@ -7985,6 +7988,7 @@ paths:
                 public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 reason: null
                 region: eu
+                relay: false
                 state: open
                 status: up
                 verified_unix_ms: 1795321538536
@@ -8019,7 +8023,7 @@ paths:
       summary: Add or replace a seed
       description: |-
         When a `DYNAMIC` cluster gets its first approved public seed, its effective network type changes
-        to `PUBLIC`.
+        to `PUBLIC`. Add `"relay": true` to also connect the nodes that have no direct path.
       operationId: put_seed
       parameters:
       - name: cluster
@@ -8051,6 +8055,7 @@ paths:
             example:
               host: rendezvous.example.org
               port: 8080
+              relay: true
         required: true
       responses:
         '200':
@@ -8086,6 +8091,7 @@ paths:
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
                   region: eu
+                  relay: false
                   state: open
                   status: up
                   verified_unix_ms: 1795321538536
@@ -8123,6 +8129,7 @@ paths:
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
                   region: eu
+                  relay: false
                   state: open
                   status: up
                   verified_unix_ms: 1795321538536
@@ -8240,6 +8247,7 @@ paths:
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
                   region: eu
+                  relay: false
                   state: open
                   status: up
                   verified_unix_ms: 1795321538536
@@ -8346,6 +8354,7 @@ paths:
                   public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                   reason: null
                   region: eu
+                  relay: false
                   state: open
                   status: up
                   verified_unix_ms: 1795321538536
@@ -8441,6 +8450,7 @@ paths:
                 public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 reason: null
                 region: eu
+                relay: false
                 state: open
                 status: up
                 verified_unix_ms: 1795321538536
@@ -8520,6 +8530,7 @@ paths:
                 public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 reason: null
                 region: eu
+                relay: false
                 state: open
                 status: up
                 verified_unix_ms: 1795321538536
@@ -15428,6 +15439,17 @@ components:
             string to clear it.
           example: eu
           pattern: ^([A-Za-z0-9][A-Za-z0-9._-]{0,62})?$
+        relay:
+          type:
+          - boolean
+          - 'null'
+          description: |-
+            Whether the server relays between this cluster's nodes when they have no direct path. Set
+            this on the seed that is the server's own public address. The relay uses the control port,
+            and the cluster also starts to admit nodes without UDP (`admit_relayed`). If the server or
+            a seed runs a TURN relay, nodes use that instead. Omit the field to keep the current value,
+            which is `false` for a new seed.
+          example: true
       additionalProperties: false
     SeedChange:
       type: object
@@ -15487,7 +15509,7 @@ components:
             after a grace period of one minute.
         relay:
           type: boolean
-          description: Whether the relay is enabled on this server.
+          description: Whether the cluster's nodes have a relay after the change.
         summary:
           type: array
           items:
@@ -15568,6 +15590,7 @@ components:
       - status
       - created_unix_ms
       - draining
+      - relay
       properties:
         allocations:
           type:
@@ -15654,6 +15677,11 @@ components:
           - string
           - 'null'
           description: The region of the seed's relay.
+        relay:
+          type: boolean
+          description: |-
+            Whether the server relays between the cluster's nodes while this seed is approved and
+            public.
         state:
           type:
           - string

@@ -96,6 +96,13 @@ pub(crate) enum SeedsCommand {
         /// trusts the key that the seed presents when it is first verified.
         #[arg(long, value_name = "KEY")]
         public_key: Option<meetpoint_proto::PublicKey>,
+        /// Make the server relay between this cluster's nodes when they have no direct path.
+        ///
+        /// Use this with the server's own public address. The relay needs no additional ports, and
+        /// nodes without UDP are admitted too. Use --relay=false to turn it off. If omitted, the
+        /// setting is left unchanged.
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        relay: Option<bool>,
         #[command(flatten)]
         placement: PlacementArgs,
         /// Name and address of the seed.

@@ -3,7 +3,7 @@
 //! * `sites` determines which STUN servers and relays a member may use.
 //! * `allocations` tracks a member's relayed addresses and forwards them to its peers.
 //! * `selection` selects the primary and the standby relay of a pair.
-//! * `member_relay` connects pages in private clusters, which have no TURN relay.
+//! * `member_relay` connects the members of clusters that have no TURN relay.
 //! * `round_trips` averages the round-trip times to each relay.
 
 mod allocations;

@@ -196,8 +196,8 @@ codes! {
     Unreachable = "unreachable",
         "the node received no STUN response, or it failed the reachability test of a PUBLIC cluster; allow UDP \
          traffic to the server's STUN port, and in a PUBLIC cluster also inbound UDP to the node's port; \
-         in other clusters, the operator can enable relaying for nodes without UDP (`admit-relayed` and \
-         `relay-ip`)";
+         in other clusters, the operator can enable relaying for nodes without UDP (`\"relay\": true` on \
+         the server's seed, or `admit-relayed` and `relay-ip`)";
     /// The node's configured address does not match the address that the server sees.
     NodeAddrMismatch = "node_addr_mismatch",
         "the configured node address does not match the IP address the server observes; set it to the \
@@ -290,7 +290,7 @@ codes! {
     NoPath = "no_path",
         "the peer did not respond directly or through a relay; check that it is still online. The operator \
          can run `meetpoint status` to confirm that all seeds are up and a relay is configured \
-         (`relay-ip`), and then check the relay's ports and quotas";
+         (`\"relay\": true` on the server's seed, or `relay-ip`), and then check the relay's ports and quotas";
     /// The pass (JWT) is not valid for this node and cluster.
     BadPass = "bad_pass",
         "the pass (JWT) is not valid for this node and cluster; check its claims, and make sure that its \

@@ -9,11 +9,12 @@ const counts = (seed) => seed.public && seed.approved;
 /** The host and the port of a seed. An IPv6 address is in brackets. */
 export const seedAddress = ({ host, port }) => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 const mayBecomePublic = ({ cluster }) => cluster.type === 'DYNAMIC' && cluster.effective === 'PRIVATE';
+const RELAYS = 'The server will relay between nodes that cannot connect directly, and will admit nodes without UDP. This needs no additional ports.';
 const placementFields = ({ region, capacity }) => h('div', { class: 'pair' }, field('region', 'Region', { maxlength: 63, value: region }),
   field('capacity', 'Allocation limit', { type: 'number', min: 1, value: capacity, placeholder: 'Set by the seed' }));
 
 export function addSeed(store) {
-  const typed = ({ name, host, port, region, capacity }) => ({ name, host: host.replace(/^\[(.*)\]$/, '$1'), port: Number(port), region: region || undefined, capacity: Number(capacity) || undefined });
+  const typed = ({ name, host, port, region, capacity, relay }) => ({ name, host: host.replace(/^\[(.*)\]$/, '$1'), port: Number(port), region: region || undefined, capacity: Number(capacity) || undefined, relay: Boolean(relay) || undefined });
   confirm(store, {
     title: 'Add seed',
     fields: [
@@ -21,16 +22,18 @@ export function addSeed(store) {
       field('name', 'Name', { required: true, maxlength: 63, pattern: '.*[^.\\s].*' }),
       h('div', { class: 'pair' }, field('host', 'Host', { required: true, placeholder: 'rendezvous.example.org' }), field('port', 'Port', { type: 'number', required: true, min: 1, max: 65_535, value: 8080 })),
       placementFields({}),
+      field('relay', 'Enable the relay', { type: 'checkbox', checked: mayBecomePublic(store), help: 'Choose this if the host is this server’s own public address.' }),
     ],
-    effects({ name }) {
+    effects({ name, relay }) {
       const known = store.seeds.find((seed) => seed.name.toLowerCase() === name.toLowerCase());
       return [
         known && ['This will replace the existing seed ', h('b', {}, known.name), ' at ', h('code', {}, seedAddress(known)), '.'],
         'The server will verify the seed and pin its key on first contact. The seed’s address will then be advertised to the nodes in this cluster.',
         mayBecomePublic(store) && 'If the seed has a public address, the cluster will become effectively PUBLIC.',
+        relay && RELAYS,
       ];
     },
-    command: (values) => ['seeds', 'put', `${values.name || 'NAME'}@${seedAddress(typed({ ...values, host: values.host || 'HOST' }))}`, flag('region', values.region), flag('capacity', Number(values.capacity))],
+    command: (values) => ['seeds', 'put', `${values.name || 'NAME'}@${seedAddress(typed({ ...values, host: values.host || 'HOST' }))}`, flag('region', values.region), flag('capacity', Number(values.capacity)), values.relay ? ['--relay'] : []],
     verb: 'Add',
     ...requests('added', (query, values) => {
       const { name, ...body } = typed(values);
@@ -62,6 +65,25 @@ export function changeSeed(store, seed) {
       flag('region', region || '-'), flag('capacity', capacity || '0')],
     verb: 'Save',
     ...requests('updated', (query, { region, capacity }) => change('PUT', seedPath(store, name) + query, { host, port, network_type, region, capacity: Number(capacity) })),
+  });
+}
+
+/**
+ * Enables the server's relay for the cluster's nodes, or disables it if this seed has enabled it.
+ * @param {any} store
+ * @param {{ name: string, host: string, port: number, network_type: string | null, relay: boolean }} seed
+ */
+export function toggleRelay(store, seed) {
+  const { name, host, port, network_type } = seed;
+  const relay = !seed.relay;
+  const verb = relay ? 'Enable' : 'Disable';
+  confirm(store, {
+    title: `${verb} the relay of seed ${name}`,
+    effects: () => [relay ? RELAYS : 'Unless the cluster has another relay, nodes without a direct path will be unable to connect, and nodes without UDP will be rejected.'],
+    command: () => ['seeds', 'put', `${name}@${seedAddress(seed)}`, flag('network-type', network_type), relay ? '--relay' : '--relay=false'],
+    verb,
+    danger: !relay,
+    ...requests('updated', (/** @type {string} */ query) => change('PUT', seedPath(store, name) + query, { host, port, network_type, relay })),
   });
 }
 

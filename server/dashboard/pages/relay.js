@@ -9,7 +9,7 @@ import { table } from '../table.js';
 
 export function relay(store) {
   const figures = h('dl', { class: 'figures', 'aria-label': 'Relay traffic' });
-  const off = h('div', { class: 'note' }, h('b', {}, 'Disabled'), h('p', {}, 'The relay is not enabled on this server. Start the server with ', h('code', {}, '--relay-ip'), ' to relay traffic between nodes that cannot connect directly.'));
+  const off = h('div', { class: 'note' }, h('b', {}, 'Disabled'), h('p', {}, 'The relay is not enabled on this server, or no node has used it yet. To connect nodes that have no direct path, enable the relay for the server’s seed under ', h('a', { href: '#/servers' }, 'Servers and seeds'), '. For other TURN clients, start the server with ', h('code', {}, '--relay-ip'), '.'));
   const missing = h('div', { class: 'note' });
   const list = table('Allocations', [
     { title: 'User', cut: true, cell: (one) => (one.account ? h('span', {}, h('bdi', {}, one.account), ' ', user(store, one.user)) : user(store, one.user)) },

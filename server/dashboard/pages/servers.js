@@ -1,7 +1,7 @@
 // @ts-check
 // The servers of the service, and the seeds of the cluster.
 
-import { addSeed, approveSeed, changeSeed, deleteSeed, drainSeed, seedAddress, undrainSeed } from '../actions/seeds.js';
+import { addSeed, approveSeed, changeSeed, deleteSeed, drainSeed, seedAddress, toggleRelay, undrainSeed } from '../actions/seeds.js';
 import { get } from '../api.js';
 import { action } from '../dialog.js';
 import { ago, bytes, capitalized, card, count, h, ms, sentence, set, state } from '../dom.js';
@@ -42,11 +42,14 @@ const SERVER_COLUMNS = [
   number('Lag', 'lag', count),
 ];
 
-/** @param {any} store */
-function seedTable(store) {
+/**
+ * @param {any} store
+ * @param {() => boolean} hasTurnRelay
+ */
+function seedTable(store, hasTurnRelay) {
   /** @type {Column[]} */
   const columns = [
-    { title: 'Name', cell: (seed) => twoLines([h('b', {}, seed.name), ` ${seed.public ? 'public' : 'private'}, ${ORIGINS[seed.origin] ?? seed.origin}`], h('code', {}, seedAddress(seed))) },
+    { title: 'Name', cell: (seed) => twoLines([h('b', {}, seed.name), ` ${seed.public ? 'public' : 'private'}, ${ORIGINS[seed.origin] ?? seed.origin}${seed.relay ? ', relay enabled' : ''}`], h('code', {}, seedAddress(seed))) },
     { title: 'Status', cell: (seed) => twoLines(stateOf(seedState(seed)), seed.verified_unix_ms ? ['Verified ', ago(seed.verified_unix_ms, store.skew)] : 'Never verified') },
     ...RELAY_COLUMNS,
   ];
@@ -58,7 +61,9 @@ function seedTable(store) {
     const button = (words, ask) => action(store, words, () => ask(store, current()), { about: seed.name });
     const drain = seed.draining ? button('Undrain', undrainSeed) : button('Drain', drainSeed);
     // Only a seed with a relay of its own has a state.
-    return [seed.state && [button('Edit', changeSeed), drain], !seed.approved && button('Approve', approveSeed), button('Delete', deleteSeed)];
+    const mayRelay = seed.approved && (seed.relay || (seed.public && !seed.state && !hasTurnRelay()));
+    const relay = mayRelay && button(seed.relay ? 'Disable relay' : 'Enable relay', toggleRelay);
+    return [seed.state && [button('Edit', changeSeed), drain], relay, !seed.approved && button('Approve', approveSeed), button('Delete', deleteSeed)];
   }
   return table('Seeds', [...columns, actionColumn(store, buttons)], 'This cluster has no seeds.');
 }
@@ -72,7 +77,7 @@ function seedState(seed) {
 /** @param {any} store */
 export function servers(store) {
   const serverList = table('Servers', SERVER_COLUMNS, 'Loading…');
-  const seedList = seedTable(store);
+  const seedList = seedTable(store, () => sites.some((site) => site.role !== 'seed' && site.capacity));
   const notes = h('div', {});
   const troubles = h('div', { class: 'head' });
   /** @type {Row[]} */

@@ -31,7 +31,7 @@ impl BrokerTask {
     /// Updates the broker with the seed addresses of one cluster.
     ///
     /// A foreign cluster uses the addresses of this server's default cluster, without its linked
-    /// seeds.
+    /// seeds and its member relay.
     pub(super) fn refresh_seeds(&mut self, name: &ClusterName) {
         let cache = self.service.cache();
         let is_foreign = cache.foreign().contains_key(name);
@@ -41,7 +41,11 @@ impl BrokerTask {
         let mut seeds = Box::new(self.sites.seeds_of(&cluster));
         if is_foreign {
             seeds.linked.clear();
+            seeds.member_relay = false;
         }
+
+        // If a TURN relay takes over, pairs keep the member relay until they have moved.
+        self.share_member_relay(name, !is_foreign && cluster.enables_relay());
 
         self.broker.handle(Instant::now(), Input::Seeds { cluster: name.clone(), seeds });
     }
@@ -50,13 +54,13 @@ impl BrokerTask {
     /// relays.
     pub(super) fn notify_relays(&mut self, cluster: &ClusterName, request: StunRequest) {
         self.stun.tell(request);
-        self.member_relay.requests.tell(request);
+        self.notify_member_relay(cluster, request);
         self.sites.links.request(cluster, None, request);
     }
 
     /// Completes a message that lists STUN servers or relays by adding the passwords for linked
-    /// seeds and the HTTP addresses of the relays. Other messages are left unchanged.
-    pub(super) fn add_relay_details(&self, conn: ConnId, message: &mut ServerMessage) {
+    /// seeds and the member relay, and the HTTP addresses of the relays.
+    pub(super) fn add_relay_details(&mut self, conn: ConnId, message: &mut ServerMessage) {
         let access = match message {
             ServerMessage::Welcome(welcome) => &mut welcome.stun,
             ServerMessage::Resumed(resumption) => &mut resumption.stun,
@@ -66,7 +70,10 @@ impl BrokerTask {
             _ => return,
         };
 
-        if let (Some(access), Some((cluster, _))) = (access, self.broker.origin(conn)) {
+        let Some(access) = access else { return };
+        self.authorize_member_relay(access);
+
+        if let Some((cluster, _)) = self.broker.origin(conn) {
             self.sites.links.authorize(UnixMs::now(), cluster, access);
             self.add_seed_addrs(cluster, access);
         }

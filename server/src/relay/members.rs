@@ -1,4 +1,7 @@
-//! The *member relay*, which connects web pages to other members of effectively PRIVATE clusters.
+//! The *member relay*, which connects the members of clusters that have no TURN relay.
+//!
+//! Private clusters use it for web pages. Public clusters use it for all nodes, if the operator has
+//! enabled that with one of their seeds.
 //!
 //! This is a second instance of the TURN server, without any sockets. It can only forward between
 //! two nodes that the broker has introduced, so it needs neither configuration nor open ports. It
@@ -115,6 +118,14 @@ impl MemberRelay {
             relay: vec![MEMBER_RELAY_IP],
             ..StunAccess::default()
         })
+    }
+
+    /// Adds the password for the username in `access`, unless the relay has not started.
+    pub(crate) fn add_password(&self, now: UnixMs, access: &mut StunAccess) {
+        let Some(Running { secrets, .. }) = self.0.lock().clone() else { return };
+
+        access.password = secrets.password(&access.username);
+        access.stream_nonce = Some(secrets.stream_nonce(&access.username, now.unsigned() / 1000));
     }
 
     /// Returns the relay if `login` selects it and contains one of its credentials. The relay

@@ -25,7 +25,7 @@ use tokio::time::sleep;
 
 use super::link_table::LinkTable;
 use super::relay_tunnel::{MAX_TUNNELS, TUNNEL_WARNING_INTERVAL};
-use super::relays::Relays;
+use super::relays::{Relay, Relays};
 use super::seed_identity::SeedIdentity;
 use crate::net::listen::listening_ips;
 use crate::relay::ListenAddrs;
@@ -212,7 +212,18 @@ impl Sites {
 
         let listed =
             cluster.seeds.iter().filter(|seed| seed.approved).map(|seed| seed.addr.clone()).collect();
-        Seeds { listed, own, linked, unverified, lans }
+
+        // The member relay cannot exchange packets with other relays, so it yields to them.
+        let has_relay = self.has_server_relay() || linked.iter().any(|seed| !seed.site.relay.ips.is_empty());
+        let member_relay = cluster.enables_relay() && !has_relay;
+
+        Seeds { listed, own, linked, unverified, lans, member_relay }
+    }
+
+    /// Returns whether this server or one of its replicas runs a TURN relay.
+    fn has_server_relay(&self) -> bool {
+        let has_relay = |relay: &Relay| !relay.report.site.relay.ips.is_empty();
+        !self.identity.addresses.now().relay.is_empty() || self.relays.of_servers().iter().any(has_relay)
     }
 
     /// Returns the HTTP address of another server as `HOST:PORT`.

@@ -62,6 +62,11 @@ pub(crate) struct Established {
 }
 
 impl Cluster {
+    /// Returns whether the operator has enabled the relay for this cluster's nodes with a seed.
+    pub(crate) fn enables_relay(&self) -> bool {
+        self.seeds.iter().any(SeedRow::enables_relay)
+    }
+
     /// A registered cluster as it is served now.
     pub(super) fn new(
         row: ClusterRow,
@@ -249,7 +254,9 @@ impl Service {
                 }
                 let new = register(tx, now, &wanted, kind, &key).await?;
                 let given = apply(tx, new.id, kind, now, |seeds| {
-                    seeds.extend(of_flags.into_iter().map(|seed| (seed.addr.name.clone(), seed)));
+                    // The relay is enabled for each cluster separately.
+                    let copies = of_flags.into_iter().map(|seed| SeedRow { relay: false, ..seed });
+                    seeds.extend(copies.map(|seed| (seed.addr.name.clone(), seed)));
                     Ok(())
                 });
                 given.await?;

@@ -22,7 +22,9 @@ use serde_json::{Value, json};
 
 use super::admission_state::{check_scope, check_state};
 use super::audit::{Action, Actor, record};
+use super::clusters::store_limits;
 use super::{Cluster, Service, ServiceError};
+use crate::store::clusters::ClusterLimits;
 use crate::store::seeds::{Placement, SeedRow};
 use crate::store::{Tx, tokens};
 use crate::types::seed_host::{Checked, lookup};
@@ -33,6 +35,9 @@ use edit::{Edited, Seeds, approve, delete, is_same_endpoint, put, register, with
 pub(super) use edit::{apply, base_row, effective, registered_name};
 pub(super) use invitations::LABEL as INVITATION_LABEL;
 pub(crate) use invitations::LinkRequest;
+
+/// The first data format that stores whether a seed enables the relay.
+const RELAY_SCHEMA: i64 = 28;
 
 /// An operator's request to add or replace a seed.
 #[derive(Debug, Clone)]
@@ -45,6 +50,8 @@ pub(crate) struct NewSeed {
     /// Changes to the seed's placement (its region and capacity). A field that is `None` keeps its
     /// current value. To clear a field, use an empty region or a capacity of 0.
     pub(crate) placement: Placement,
+    /// Whether the server relays between the cluster's nodes. `None` keeps the current value.
+    pub(crate) relay: Option<bool>,
 }
 
 /// A server's request to register as a seed, signed with both its seed key and a join token.
@@ -73,6 +80,7 @@ impl AuditedEdit {
             "approved": seed.map(|seed| seed.approved),
             "region": seed.and_then(|seed| seed.placement.region.as_deref()),
             "capacity": seed.and_then(|seed| seed.placement.capacity),
+            "relay": seed.map(|seed| seed.relay),
             "effective": edited.effective.as_str(),
         })
     }
@@ -112,10 +120,16 @@ impl Service {
         new: NewSeed,
     ) -> Result<(SeedRow, bool), ServiceError> {
         let kind = self.cluster(cluster)?.kind;
+        self.check_relay_support(&new).await?;
         let ips = lookup(&new.addr).await;
 
         let audit = AuditedEdit { actor: *actor, action: Action::SeedPut, seed: new.addr.name.clone() };
         self.edit_seeds(now, cluster, Some(audit), move |seeds| put(kind, seeds, new, &ips, now)).await
+    }
+
+    /// Rejects enabling the relay while an older server, which would ignore it, may lead.
+    async fn check_relay_support(&self, new: &NewSeed) -> Result<(), ServiceError> {
+        if new.relay == Some(true) { self.require_schema(RELAY_SCHEMA).await } else { Ok(()) }
     }
 
     /// Approves a seed, or withdraws its approval.
@@ -313,6 +327,13 @@ impl Service {
         let write = self.store.write(move |tx| {
             Box::pin(async move {
                 let edited = apply(tx, cluster_id, kind, now, edit).await?;
+
+                if edited.has_enabled_relay() && !cluster.limits.admit_relayed {
+                    // Nodes without UDP can now be relayed, so admit them, as `--public` does.
+                    let actor = audit.as_ref().map_or(Actor::SERVER, |audit| audit.actor);
+                    let limits = ClusterLimits { admit_relayed: true, ..cluster.limits };
+                    store_limits(tx, now, &actor, &cluster, limits).await?;
+                }
 
                 if let Some(audit) = audit {
                     if matches!(audit.action, Action::SeedDelete) {

@@ -37,6 +37,8 @@ pub(crate) struct SeedRow {
     pub(crate) placement: Placement,
     /// Whether an operator is draining the seed's relay.
     pub(crate) is_draining: bool,
+    /// Whether the operator has enabled the server's relay with this seed.
+    pub(crate) relay: bool,
 }
 
 /// The region and capacity of a seed's relay.
@@ -54,6 +56,11 @@ impl Placement {
 }
 
 impl SeedRow {
+    /// Returns whether this seed makes the server relay between the cluster's nodes.
+    pub(crate) const fn enables_relay(&self) -> bool {
+        self.relay && self.approved && self.is_public
+    }
+
     /// Returns whether the seed has been invited but has not established its first link yet.
     pub(crate) fn is_invited(&self) -> bool {
         !self.approved && self.reason == Some(Code::SeedInvited)
@@ -100,6 +107,7 @@ struct RawSeed {
     region: Option<String>,
     capacity: Option<i64>,
     draining: i64,
+    relay: i64,
 }
 
 impl TryFrom<RawSeed> for SeedRow {
@@ -132,6 +140,7 @@ impl TryFrom<RawSeed> for SeedRow {
             issued_ms: raw.issued_ms,
             placement: Placement::from_columns(raw.region, raw.capacity),
             is_draining: raw.draining != 0,
+            relay: raw.relay != 0,
         })
     }
 }
@@ -139,7 +148,7 @@ impl TryFrom<RawSeed> for SeedRow {
 /// Returns all seeds of a cluster, sorted by name.
 pub(crate) async fn all(db: impl SqliteExecutor<'_>, cluster: ClusterId) -> Result<Vec<SeedRow>, StoreError> {
     let sql = "SELECT name, host, port, is_public, created_ms, origin, approved, declared, public_key, status, reason,
-                      verified_ms, registered_from, issued_ms, region, capacity, draining
+                      verified_ms, registered_from, issued_ms, region, capacity, draining, relay
                FROM seeds WHERE cluster_id = ? ORDER BY name";
     let rows: Vec<RawSeed> = sqlx::query_as(sql).bind(cluster.0).fetch_all(db).await?;
 
@@ -150,15 +159,16 @@ pub(crate) async fn all(db: impl SqliteExecutor<'_>, cluster: ClusterId) -> Resu
 pub(crate) async fn put(tx: &mut Tx, cluster: ClusterId, row: &SeedRow) -> Result<(), StoreError> {
     sqlx::query(
         "INSERT INTO seeds (cluster_id, name, host, port, is_public, created_ms, origin, approved, declared,
-                            public_key, status, reason, verified_ms, registered_from, issued_ms, region, capacity, draining)
-         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+                            public_key, status, reason, verified_ms, registered_from, issued_ms, region, capacity, draining,
+                            relay)
+         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
          ON CONFLICT (cluster_id, name) DO UPDATE
          SET host = excluded.host, port = excluded.port, is_public = excluded.is_public,
              origin = excluded.origin, approved = excluded.approved, declared = excluded.declared,
              public_key = excluded.public_key, status = excluded.status, reason = excluded.reason,
              verified_ms = excluded.verified_ms, registered_from = excluded.registered_from,
              issued_ms = excluded.issued_ms, region = excluded.region, capacity = excluded.capacity,
-             draining = excluded.draining",
+             draining = excluded.draining, relay = excluded.relay",
     )
     .bind(cluster.0)
     .bind(row.addr.name.as_str())
@@ -178,6 +188,7 @@ pub(crate) async fn put(tx: &mut Tx, cluster: ClusterId, row: &SeedRow) -> Resul
     .bind(row.placement.region.as_deref())
     .bind(row.placement.capacity)
     .bind(row.is_draining)
+    .bind(row.relay)
     .execute(&mut **tx)
     .await?;
 

@@ -316,8 +316,9 @@ fn no_ipv6(f: &mut fmt::Formatter<'_>, flag: &str, addr: SocketAddr, reason: &st
 fn no_relay(f: &mut fmt::Formatter<'_>, cluster: &ClusterName) -> fmt::Result {
     write!(
         f,
-        "cluster {cluster} admits relay-only nodes, but no relay is available; start the server \
-         with --public ADDRESS or --relay-ip auto, or set admit_relayed to false",
+        "cluster {cluster} admits relay-only nodes, but no relay is available; register the server's \
+         seed with `meetpoint seeds put --relay`, start the server with --public ADDRESS or --relay-ip \
+         auto, or set admit_relayed to false",
     )
 }
 

@@ -23,6 +23,7 @@ mod logins;
 #[cfg(feature = "logs")]
 mod logs;
 mod max_nodes;
+mod member_relay;
 #[cfg(feature = "blocks")]
 mod messages;
 mod names;

@@ -89,10 +89,15 @@ async fn member_relay(server: &Running, control: &mut Control) -> (Client, Box<S
         })
         .await;
 
+    (log_in(server, &access).await, access)
+}
+
+/// Connects to the member relay over a WebSocket.
+pub(crate) async fn log_in(server: &Running, access: &StunAccess) -> Client {
     let login = format!("{MEMBER_RELAY_NAME} {} {}", access.username, access.password);
     let protocols = format!("turn, {}", relay_login_subprotocol(&login));
     let socket = Control::open_with(server.info.http, &[("sec-websocket-protocol", &protocols)]).await;
-    (Client::log_in_over(turn_wire(socket, &[]), &access.username, &access.password).await, access)
+    Client::log_in_over(turn_wire(socket, &[]), &access.username, &access.password).await
 }
 
 #[tokio::test]

@@ -105,7 +105,7 @@ async fn public_seed_makes_a_dynamic_cluster_public_while_nodes_are_connected() 
         "name": "pub", "host": "20.0.0.9", "port": 8080, "public": true, "origin": "operator",
         "approved": true, "network_type": "PUBLIC", "public_key": null, "status": "unverified",
         "reason": null, "hint": null, "verified_unix_ms": null, "created_unix_ms": seed["created_unix_ms"],
-        "region": null, "capacity": null, "draining": false, "state": null, "allocations": null,
+        "region": null, "capacity": null, "draining": false, "relay": false, "state": null, "allocations": null,
         "link_error": null,
     });
     assert_eq!((seed, &reply.json()["warning"]), (&expect, &Value::Null));

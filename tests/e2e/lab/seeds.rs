@@ -6,6 +6,7 @@ mod host_proofs;
 mod linked;
 mod proxies;
 mod regions;
+mod relay;
 mod sessions;
 mod suspicions;
 mod transports;

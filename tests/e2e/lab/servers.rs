@@ -105,6 +105,46 @@ fn relayed_data_goes_on_without_the_leading_server() {
     assert!(!said.iter().any(|said| said.contains("\"disconnected\"")), "{said:?}");
 }
 
+/// The relay that a seed enables runs on the leader, so a relayed connection has to move with it.
+#[test]
+fn the_relay_of_a_seed_follows_the_leader() {
+    let Some(mut lab) = lab_or_skip("the_relay_of_a_seed_follows_the_leader") else { return };
+    let data = tempfile::tempdir().expect("a directory");
+    let join = format!("{}:8081", SERVER_ADDRS[0]);
+    let [first, second, _third] = [0, 1, 2].map(|number: u8| {
+        let host = if number == 0 { lab.server().clone() } else { lab.node(NatKind::Open).expect("a host") };
+        let ip = host.addr().to_string();
+        let more = if number == 0 { &[][..] } else { &["--join", &join] };
+
+        let data = data.path().join(number.to_string());
+        let server = serve_with_relay(ElectionTimeout::Default, &host, &ip, "off", &data, more);
+        if number > 0 {
+            server.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
+        }
+        server
+    });
+    let seed = format!(r#"{{"host": "{}", "port": 8080, "relay": true}}"#, second.http.ip());
+    let (status, body) = first.operate(lab.server(), "PUT", "/v1/clusters/default/seeds/second", &seed);
+    assert_eq!(status, 201, "{body}");
+
+    let token = first.join_token();
+    let mut node = |server: &Server, name: &str, flags: &[&str]| {
+        let host = lab.node(NatKind::SymmetricRandom).expect("a host");
+        Node::start(host.command(meetpoint()), &server.url(), name, Some(&token), flags)
+    };
+    let _bob = node(&first, "bob", &["--echo"]);
+    let mut alice = node(&second, "alice", &["--connect", "bob"]);
+    assert_eq!(alice.event("path")["kind"], "relayed");
+    alice.event("joined");
+    alice.event("echo");
+
+    drop(first);
+    alice.event("joined");
+    while alice.take_passed("echo").is_some() {}
+    alice.event("echo");
+    assert!(!alice.process.output().to_string().contains("\"disconnected\""));
+}
+
 /// The leader stays the same, because Raft's requests time out and open new connections.
 #[test]
 fn a_follower_serves_again_after_a_firewall_has_forgotten_its_connections() {

@@ -174,7 +174,7 @@ impl Inviter {
                 target: target::INVITE,
                 url = self.url,
                 "this machine cannot reach the server at the invitation URL; the invited machine \
-                 may need to connect through the server's relay (see --relay-ip)"
+                 may need to connect through the server's relay (see `meetpoint seeds put --relay`)"
             );
             joined = by(&near, JOIN_TIMEOUT).await;
         }

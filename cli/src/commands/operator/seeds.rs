@@ -34,6 +34,8 @@ pub(super) struct Seed {
     capacity: Option<u32>,
     #[serde(default)]
     draining: bool,
+    #[serde(default)]
+    relay: bool,
     state: Option<String>,
     allocations: Option<u64>,
 }
@@ -68,7 +70,7 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
             let list = Client::new(&server, Access::Read)?.items(&path).await?;
             show_answer(&server, &list, table)?;
         }
-        SeedsCommand::Put { change, network_type, public_key, placement, seed } => {
+        SeedsCommand::Put { change, network_type, public_key, relay, placement, seed } => {
             let host = match &seed.host {
                 Host::Ip(ip) => ip.to_string(),
                 Host::Dns(name) => name.clone(),
@@ -79,7 +81,10 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
                 "network_type": network_type.map(meetpoint_proto::NetworkType::as_str),
                 "public_key": public_key.map(|key| key.to_string()),
             });
-            let body = with_placement(body, placement);
+            let mut body = with_placement(body, placement);
+            if let Some(relay) = relay {
+                body["relay"] = relay.into();
+            }
             let answer = send(&change, Method::PUT, seed.name.as_str(), Some(&body)).await?;
             changed(&change, "registered", &answer)?;
         }
@@ -201,7 +206,7 @@ fn table(seeds: Vec<Seed>) -> String {
             seed.status,
             or_dash(seed.reason),
             or_dash(seed.region),
-            or_dash(seed.state),
+            or_dash(seed.state.or_else(|| seed.relay.then(|| "on".to_owned()))),
             format!("{}{capacity}", or_dash(seed.allocations)),
         ]);
     }

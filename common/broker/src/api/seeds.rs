@@ -23,6 +23,8 @@ pub struct Seeds {
     pub unverified: Vec<IpAddr>,
     /// The private networks that reach the internet by this server's public IPv4 address.
     pub lans: Vec<RangeInclusive<Ipv4Addr>>,
+    /// All members use the member relay while the cluster is public. It must have no other relay.
+    pub member_relay: bool,
 }
 
 /// A seed with a STUN server and a relay of its own. The I/O layer has the key for its credentials,

@@ -57,7 +57,8 @@ impl Broker {
             return relayed.iter().any(is_on_member_relay);
         }
 
-        !relayed.iter().all(is_on_member_relay) || !self.candidates_for(effective, node, recipient).is_empty()
+        let is_usable = |addr| !is_on_member_relay(addr) || self.shares_member_relay(node);
+        relayed.iter().any(is_usable) || !self.candidates_for(effective, node, recipient).is_empty()
     }
 
     /// Returns the candidates of `node` that are shared with `recipient`, excluding relayed

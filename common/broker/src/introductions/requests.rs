@@ -169,7 +169,8 @@ impl Broker {
         let Some(target) = self.presence(target_conn) else { return };
 
         let effective = cluster.config.effective;
-        let has_stream_relay = self.relays(target_conn).any(|relay| relay.tcp.or(relay.tls).is_some());
+        let has_stream_relay = self.relays(target_conn).any(|relay| relay.tcp.or(relay.tls).is_some())
+            || cluster.member_relay().is_some();
         if effective != EffectiveNetwork::Public || !(has_stream_relay || target.is_page()) {
             return;
         }

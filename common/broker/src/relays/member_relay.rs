@@ -1,23 +1,49 @@
-//! Connects *pages*, which are nodes that run in a web browser, in private clusters.
+//! Decides which members use the *member relay*, which needs no ports besides the HTTP port.
 //!
+//! In a public cluster, the operator can make it the relay of all members. It is then advertised
+//! like the relay of a seed that is reached via the server, so older nodes can use it too.
+//!
+//! In a private cluster, it connects *pages*, which are nodes that run in a web browser.
 //! An effectively PRIVATE cluster does not use the TURN relay, and a page cannot send UDP. If a
-//! pair in such a cluster includes a page, both nodes use the *member relay* instead. Native nodes
+//! pair in such a cluster includes a page, both nodes use the member relay instead. Native nodes
 //! only learn about that relay when they need it.
 
 use std::net::SocketAddr;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::EffectiveNetwork;
-use meetpoint_proto::wire::{MEMBER_RELAY_IP, TAKES_PAGES};
+use meetpoint_proto::wire::{MEMBER_RELAY_IP, MEMBER_RELAY_NAME, StunAccess, TAKES_PAGES};
+use meetpoint_proto::{ClusterName, EffectiveNetwork, PresenceId};
 
 use crate::Broker;
-use crate::api::{ConnId, Output};
-use crate::state::Presence;
+use crate::api::{ConnId, Output, RelayAccess};
+use crate::state::{Cluster, Presence};
 
 /// The minimum interval at which connect requests make a member allocate on the member relay.
 const OFFER_INTERVAL: Duration = Duration::from_secs(1);
 
+static ACCESS: LazyLock<RelayAccess> =
+    LazyLock::new(|| RelayAccess { ips: vec![MEMBER_RELAY_IP], tcp: None, tls: None });
+
+impl Cluster {
+    /// Returns the member relay if it is the relay of all members.
+    pub(crate) fn member_relay(&self) -> Option<&'static RelayAccess> {
+        (self.seeds.member_relay && self.config.effective == EffectiveNetwork::Public).then(|| &*ACCESS)
+    }
+}
+
 impl Broker {
+    /// Returns the sessions of a cluster's members.
+    pub fn sessions_of(&self, cluster: &ClusterName) -> impl Iterator<Item = PresenceId> {
+        let members = self.clusters.get(cluster).into_iter().flat_map(|cluster| cluster.members.values());
+        members.filter_map(|conn| Some(self.presence(*conn)?.id))
+    }
+
+    /// Returns whether the member relay is the relay of all members of this node's cluster.
+    pub(crate) fn shares_member_relay(&self, node: &Presence) -> bool {
+        self.clusters.get(&node.cluster).and_then(Cluster::member_relay).is_some()
+    }
+
     /// Sends a new credential for the member relay to a page, or to another member that has an
     /// allocation there. The credential expires with the member's certificate.
     pub(crate) fn refresh_member_relay(&mut self, now: Instant, conn: ConnId) {
@@ -45,7 +71,9 @@ impl Broker {
 
     pub(crate) fn pair_uses_member_relay(&self, [a, b]: [ConnId; 2]) -> bool {
         let pair = self.with_cluster(a).zip(self.presence(b));
-        pair.is_some_and(|((a, cluster), b)| uses_member_relay(cluster.config.effective, a, b))
+        pair.is_some_and(|((a, cluster), b)| {
+            cluster.member_relay().is_some() || uses_member_relay(cluster.config.effective, a, b)
+        })
     }
 
     fn offer_member_relay(&mut self, now: Instant, conn: ConnId) {
@@ -84,12 +112,25 @@ impl Broker {
                  and that any proxy forwards WebSockets"
             )
         } else {
-            format!("{name} is a web page, but the cluster has no relay; ask the operator to set `relay-ip`")
+            format!(
+                "{name} is a web page, but the cluster has no relay; ask the operator to \
+                 register the server's seed with `\"relay\": true`, or to set `relay-ip`"
+            )
         })
     }
 }
 
-/// Returns whether two members can only reach each other via the member relay.
+/// Builds the member relay's entry in a member's list of sites. The server fills in the password.
+pub(crate) fn member_relay_access(username: String) -> StunAccess {
+    StunAccess {
+        username,
+        relay: vec![MEMBER_RELAY_IP],
+        seed: Some(MEMBER_RELAY_NAME.to_owned()),
+        ..StunAccess::default()
+    }
+}
+
+/// Returns whether two members of a private cluster can only reach each other via the member relay.
 pub(crate) fn uses_member_relay(effective: EffectiveNetwork, a: &Presence, b: &Presence) -> bool {
     effective == EffectiveNetwork::Private && (a.is_page() || b.is_page())
 }

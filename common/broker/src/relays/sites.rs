@@ -15,6 +15,7 @@ use meetpoint_proto::wire::{
 };
 use meetpoint_proto::{ClusterName, EffectiveNetwork, addr};
 
+use super::member_relay::member_relay_access;
 use crate::Broker;
 use crate::api::{ConnId, LinkedSeed, RelayAccess, Seeds, Site, StunCredential};
 use crate::state::Cluster;
@@ -117,6 +118,11 @@ impl Broker {
             is_on_internet && !has_public_listener && !linked.is_empty() && self.site(conn).is_none();
         let first = if may_be_via_seed { others.remove(0) } else { connected };
 
+        if cluster.member_relay().is_some() {
+            others.truncate(MAX_OTHER_SITES - 1);
+            others.push(member_relay_access(credential.username));
+        }
+
         let mut access = StunAccess { others, ..first };
         // A page reaches the relay even if it has no TCP or TLS port.
         if access.seed.is_none() && is_page {
@@ -140,7 +146,9 @@ impl Broker {
         });
 
         let linked = self.cluster_of(conn).into_iter().flat_map(|cluster| &cluster.seeds.linked);
-        linked.map(|seed| (&seed.site.relay, seed.state)).chain(servers)
+        let members =
+            self.cluster_of(conn).and_then(Cluster::member_relay).map(|relay| (relay, RelayState::Open));
+        linked.map(|seed| (&seed.site.relay, seed.state)).chain(servers).chain(members)
     }
 
     /// Returns the servers that have a public relay, excluding the member's own server.

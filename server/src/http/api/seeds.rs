@@ -90,6 +90,9 @@ pub(crate) struct SeedView {
     capacity: Option<u32>,
     /// Whether an operator has put the seed into the draining state.
     draining: bool,
+    /// Whether the server relays between the cluster's nodes while this seed is approved and
+    /// public.
+    relay: bool,
     /// The state of the seed's relay: `open`, `full`, `draining`, `failing` or `down`. `null` if
     /// the seed is private, is not approved or verified yet, or points to this server or a replica.
     #[schema(example = "open")]
@@ -147,6 +150,13 @@ pub(crate) struct SeedBody {
     #[serde(default, deserialize_with = "number::whole")]
     #[schema(format = Int64, maximum = 4_294_967_295_u32, example = 5000)]
     capacity: Option<u32>,
+    /// Whether the server relays between this cluster's nodes when they have no direct path. Set
+    /// this on the seed that is the server's own public address. The relay uses the control port,
+    /// and the cluster also starts to admit nodes without UDP (`admit_relayed`). If the server or
+    /// a seed runs a TURN relay, nodes use that instead. Omit the field to keep the current value,
+    /// which is `false` for a new seed.
+    #[schema(example = true)]
+    relay: Option<bool>,
 }
 
 /// A request to change whether a seed is approved.
@@ -223,6 +233,7 @@ impl SeedView {
             region: row.placement.region,
             capacity: row.placement.capacity,
             draining: row.is_draining,
+            relay: row.relay,
             state,
             allocations: relay.as_ref().and_then(Relay::allocations),
         }
@@ -273,7 +284,7 @@ pub(crate) async fn get(
 /// Add or replace a seed
 ///
 /// When a `DYNAMIC` cluster gets its first approved public seed, its effective network type changes
-/// to `PUBLIC`.
+/// to `PUBLIC`. Add `"relay": true` to also connect the nodes that have no direct path.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "put_seed", security(("admin" = [])),
     params(("name" = String, Path, description = "The seed's name"), DryRunQuery),
@@ -296,18 +307,20 @@ pub(crate) async fn put(
         public_key: body.public_key.as_deref().map(parse_public_key).transpose()?,
         approved: body.approved.unwrap_or(true),
         placement: placement(body.region, body.capacity)?,
+        relay: body.relay,
     };
 
-    let baseline = Baseline::read(&app, &cluster).await?;
+    let baseline = Baseline::read(&app, &cluster, &name).await?;
     if dry_run {
         let (row, effective) = app.service.preview_put_seed(UnixMs::now(), &cluster, new).await?;
-        let effect = baseline.effect(effective).with_hairpin_hint(&app, &row);
+        let effect = baseline.effect(effective, Some(&row)).with_hairpin_hint(&app, &row);
         return Ok((StatusCode::OK, Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))));
     }
 
     let (row, is_new) = app.service.put_seed(UnixMs::now(), &actor, &cluster, new).await?;
+    baseline.stop_admitting_relayed(&app, &actor, &cluster).await?;
     let effective = app.service.cluster(&cluster)?.effective;
-    let effect = baseline.effect(effective).with_hairpin_hint(&app, &row);
+    let effect = baseline.effect(effective, Some(&row)).with_hairpin_hint(&app, &row);
     Ok((upsert_status(is_new), Json(SeedChanged::new(&app, &cluster, row, effect, dry_run))))
 }
 
@@ -327,15 +340,17 @@ pub(crate) async fn change(
     Query(DryRunQuery { dry_run }): Query<DryRunQuery>,
     Body(change): Body<SeedChange>,
 ) -> Result<Json<SeedChanged>, Problem> {
-    let baseline = Baseline::read(&app, &cluster).await?;
+    let baseline = Baseline::read(&app, &cluster, &name).await?;
     let (row, effective) = if dry_run {
         app.service.preview_approve_seed(&cluster, &name, change.approved)?
     } else {
         let row = app.service.approve_seed(UnixMs::now(), &actor, &cluster, &name, change.approved).await?;
+        baseline.stop_admitting_relayed(&app, &actor, &cluster).await?;
         (row, app.service.cluster(&cluster)?.effective)
     };
 
-    Ok(Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)))
+    let effect = baseline.effect(effective, Some(&row));
+    Ok(Json(SeedChanged::new(&app, &cluster, row, effect, dry_run)))
 }
 
 /// Delete a seed
@@ -355,15 +370,16 @@ pub(crate) async fn remove(
     Path((cluster, name)): Path<(String, String)>,
     Query(DryRunQuery { dry_run }): Query<DryRunQuery>,
 ) -> Result<Json<SeedChanged>, Problem> {
-    let baseline = Baseline::read(&app, &cluster).await?;
+    let baseline = Baseline::read(&app, &cluster, &name).await?;
     let (row, effective) = if dry_run {
         app.service.preview_delete_seed(&cluster, &name)?
     } else {
         let row = app.service.delete_seed(UnixMs::now(), &actor, &cluster, &name).await?;
+        baseline.stop_admitting_relayed(&app, &actor, &cluster).await?;
         (row, app.service.cluster(&cluster)?.effective)
     };
 
-    Ok(Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective), dry_run)))
+    Ok(Json(SeedChanged::new(&app, &cluster, row, baseline.effect(effective, None), dry_run)))
 }
 
 /// Register the calling server as a seed

@@ -10,8 +10,8 @@ use crate::http::App;
 use crate::service::Cluster;
 use crate::types::warning::Warning;
 
-/// Whether a cluster's nodes can be relayed, by this server or by a linked seed.
-pub(crate) fn has_relay(app: &App, cluster: &ClusterName) -> bool {
+/// Returns whether a cluster's nodes can use the TURN relay of this server or of a linked seed.
+pub(crate) fn has_turn_relay(app: &App, cluster: &ClusterName) -> bool {
     app.stun.is_relaying || has_relay_at_seed(app, cluster)
 }
 
@@ -57,7 +57,11 @@ fn of_cluster(app: &App, cluster: &Cluster) -> Vec<Warning> {
         }
     }
 
-    if cluster.limits.admit_relayed && !awaits_seed && !has_relay(app, &cluster.name) {
+    if cluster.limits.admit_relayed
+        && !awaits_seed
+        && !cluster.enables_relay()
+        && !has_turn_relay(app, &cluster.name)
+    {
         warnings.push(Warning::NoRelay(cluster.name.clone()));
     }
     if cluster.effective == EffectiveNetwork::Public && !awaits_seed {

@@ -65,6 +65,7 @@ impl Scan {
             issued_ms: None,
             placement: Default::default(),
             is_draining: false,
+            relay: false,
         };
         let (network, probe_timeout, cooldown) =
             (self.network, self.probe_timeout, Arc::clone(&self.cooldown));

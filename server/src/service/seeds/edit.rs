@@ -47,6 +47,12 @@ pub(in crate::service) struct Edited<T> {
 }
 
 impl<T> Edited<T> {
+    /// Returns whether the edit has enabled the relay for the cluster's nodes.
+    pub(super) fn has_enabled_relay(&self) -> bool {
+        let is_enabled = |seeds: &Seeds| seeds.values().any(SeedRow::enables_relay);
+        !is_enabled(&self.before) && is_enabled(&self.after)
+    }
+
     /// Returns the updated seed, or its previous state if the edit deleted it.
     pub(super) fn seed(&self, name: &SeedName) -> Option<&SeedRow> {
         [&self.after, &self.before].into_iter().find_map(|seeds| seeds.get(&registered_name(seeds, name)))
@@ -143,6 +149,7 @@ pub(in crate::service) fn base_row(addr: SeedAddr, existing: Option<&SeedRow>, n
         issued_ms: existing.and_then(|existing| existing.issued_ms),
         placement: existing.map(|existing| existing.placement.clone()).unwrap_or_default(),
         is_draining: existing.is_some_and(|existing| existing.is_draining),
+        relay: existing.is_some_and(|existing| existing.relay),
     }
 }
 
@@ -176,7 +183,7 @@ pub(super) fn put(
     ips: &[IpAddr],
     now: UnixMs,
 ) -> Result<(SeedRow, bool), ServiceError> {
-    let NewSeed { mut addr, declared, public_key, approved, placement } = new;
+    let NewSeed { mut addr, declared, public_key, approved, placement, relay } = new;
     addr.name = registered_name(seeds, &addr.name);
     check_address(seeds, &addr)?;
     let facts = check_address_class(&addr, declared, ips)?;
@@ -192,6 +199,7 @@ pub(super) fn put(
     row.is_public = facts.public;
     row.approved = approved;
     row.placement = merge_placement(row.placement, placement);
+    row.relay = relay.unwrap_or(row.relay);
 
     check_candidate(kind, seeds, &row, ips)?;
     seeds.insert(row.addr.name.clone(), row.clone());

@@ -204,6 +204,7 @@ fn list(
         public_key,
         approved: replaced.is_some(),
         placement,
+        relay: None,
     };
     let (row, _) = put(kind, seeds, new, ips, now)?;
     if !row.approved {

@@ -18,6 +18,7 @@ type Preview = Result<(SeedRow, EffectiveNetwork), ServiceError>;
 impl Service {
     /// Performs a dry run of [`Self::put_seed`].
     pub(crate) async fn preview_put_seed(&self, now: UnixMs, cluster: &str, new: NewSeed) -> Preview {
+        self.check_relay_support(&new).await?;
         let ips = lookup(&new.addr).await;
         self.preview(cluster, |kind, seeds| put(kind, seeds, new, &ips, now).map(|(row, _)| row))
     }

@@ -36,6 +36,7 @@ async fn fresh_service(kind: ClusterNetwork) -> (Service, TempDir) {
 
 fn new_seed(text: &str) -> NewSeed {
     NewSeed {
+        relay: None,
         addr: text.parse().unwrap(),
         declared: None,
         public_key: None,

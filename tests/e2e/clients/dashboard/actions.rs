@@ -155,7 +155,11 @@ fn manages_seeds(admin: &mut Operator, server: &Server) {
     admin.fill("host", "127.0.0.1");
     admin.fill("port", &second.http.port().to_string());
     admin.fill("region", "eu");
-    admin.confirm("will verify the seed", &format!("seeds put second@{} --region eu", second.http), "Add");
+    admin.confirm(
+        "will verify the seed",
+        &format!("seeds put second@{} --region eu --relay", second.http),
+        "Add",
+    );
     admin.is_told("Seed second added.", &["seed.put default/second"]);
     assert_eq!(admin.find("seeds", "name", "second")["port"], second.http.port());
     assert_eq!(admin.find("seeds", "name", "second")["region"], "eu");
@@ -182,7 +186,8 @@ fn a_seeds_effect_is_shown_before_and_after_the_change() {
     // In the lab, the public address is the server's own machine.
     let Some(lab) = lab_or_skip(TEST).filter(|_| has_browser(TEST)) else { return };
     let steps = || {
-        let (server, _dir) = server();
+        let dir = tempfile::tempdir().expect("a directory");
+        let server = Server::on_loopback(&dir.path().join("data"), &[]);
         let _bob = joined(&server, "bob", &server.join_token(), &[]);
         let mut admin = Operator::sign_in(&server, "admin-token");
         admin.click("Nodes");
@@ -194,11 +199,23 @@ fn a_seeds_effect_is_shown_before_and_after_the_change() {
         admin.click("Dry run");
         admin.sees("#forecast", "1 node (bob) will be rejected");
         admin.check_dialog("seed-dry-run");
-        admin.confirm("will verify the seed", "seeds put main@20.0.0.1:8080", "Add");
+        admin.confirm("will verify the seed", "seeds put main@20.0.0.1:8080 --relay", "Add");
         admin.sees("#effects", "1 node (bob) will be rejected");
         admin.check_dialog("seed-added");
-        assert_eq!(admin.new_entries(), ["seed.put default/main"]);
-        admin.check_console(&[]);
+        assert_eq!(admin.new_entries(), ["cluster.change default", "seed.put default/main"]);
+
+        admin.click("Close");
+        admin.sees("section[aria-label=Seeds]", "relay enabled");
+        admin.click("Disable relay: main");
+        admin.check_dialog("seed-relay");
+        admin.confirm("will be rejected", "seeds put main@20.0.0.1:8080 --relay=false", "Disable");
+        admin.is_told("Seed main updated.", &["seed.put default/main", "cluster.change default"]);
+        admin.click("Enable relay: main");
+        admin.confirm("will relay", "seeds put main@20.0.0.1:8080 --relay", "Enable");
+        admin.sees("section[aria-label=Seeds]", "relay enabled");
+
+        // The list of allocations is unavailable until a relay runs.
+        admin.check_console(&[409]);
     };
     lab.server().run_in(steps).expect("the machine");
 }

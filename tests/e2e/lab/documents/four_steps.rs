@@ -1,5 +1,5 @@
 //! Follows the README's four steps on a server with one address, and then connects a phone to a home.
-//! The steps do not enable the relay, so the two nodes can only connect directly.
+//! A second phone then connects to the first, which requires the relay.
 
 use meetpoint_lab::{Host, Lab, NatKind, Process};
 use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, meetpoint};
@@ -81,9 +81,13 @@ fn check(lab: &mut Lab, server: &Host, probe_result: &str) {
         Node::start(host.command(meetpoint()), &url, name, Some(token.trim()), flags)
     };
     let _desktop = start(NatKind::PortRestricted, "desktop", &["--echo"]);
-    let mut phone = start(NatKind::SymmetricRandom, "phone", &["--connect", "desktop"]);
-    assert_eq!(phone.event("path")["kind"], "direct");
+    let mut phone = start(NatKind::SymmetricRandom, "phone", &["--connect", "desktop", "--echo"]);
+    phone.event_where("path", |path| path["kind"] == "direct");
     phone.event("echo");
+
+    let mut tablet = start(NatKind::SymmetricRandom, "tablet", &["--connect", "phone"]);
+    assert_eq!(tablet.event("path")["kind"], "relayed");
+    tablet.event("echo");
 
     wait_for_seed("up");
     let status = run("curl http://127.0.0.1:8080/v1/status");

@@ -13,8 +13,10 @@ use utoipa::ToSchema;
 
 use crate::http::App;
 use crate::http::middleware::problem::Problem;
-use crate::http::state::missing_relay::has_relay;
+use crate::http::state::missing_relay::has_turn_relay;
+use crate::service::{Actor, DEFAULT_CLUSTER};
 use crate::store::seeds::SeedRow;
+use crate::util::clock::UnixMs;
 
 /// The maximum number of node names in a [`SeedRejection`].
 const MAX_LISTED_NODES: usize = 1000;
@@ -23,7 +25,11 @@ const MAX_NODES_IN_SUMMARY: usize = 10;
 
 const NO_RELAY: &str = "This server has no relay. If no other seed has a relay either, nodes will \
                         be unable to connect when their NATs prevent a direct path. To enable the \
-                        relay, start the server with --public or --relay-ip.";
+                        relay, register the server's seed with \"relay\": true (meetpoint seeds put \
+                        --relay).";
+const RELAY_ENABLED: &str = "The server will relay between nodes that cannot connect directly, and will \
+                             admit nodes without UDP.";
+const RELAY_DISABLED: &str = "The server will stop relaying between this cluster's nodes.";
 
 /// The effect of a seed change on the cluster and its connected nodes.
 #[derive(Serialize, ToSchema)]
@@ -38,7 +44,7 @@ pub(crate) struct SeedEffect {
     /// The nodes that no longer satisfy the admission rules, grouped by reason. They are rejected
     /// after a grace period of one minute.
     rejected: Vec<SeedRejection>,
-    /// Whether the relay is enabled on this server.
+    /// Whether the cluster's nodes have a relay after the change.
     relay: bool,
     /// A human-readable summary of the effect, as a list of sentences.
     summary: Vec<String>,
@@ -65,16 +71,22 @@ pub(super) struct Baseline {
     /// The predicted admission result for each connected node if the effective network type
     /// changes.
     forecasts: Vec<Forecast>,
-    has_relay: bool,
+    /// The seed that is being changed enables the relay.
+    enables_relay: bool,
+    /// The cluster has a relay regardless of that seed.
+    has_other_relay: bool,
 }
 
 impl Baseline {
     /// Captures the cluster's current state and asks the broker what would happen to each node if
     /// the effective network type flipped.
-    pub(super) async fn read(app: &App, cluster: &str) -> Result<Self, Problem> {
+    pub(super) async fn read(app: &App, cluster: &str, seed: &str) -> Result<Self, Problem> {
         let cluster = app.service.cluster(cluster)?;
         let effective = cluster.effective;
-        let has_relay = has_relay(app, &cluster.name);
+
+        let enables_relay = cluster.seed(seed).is_some_and(SeedRow::enables_relay);
+        let enabling = cluster.seeds.iter().filter(|seed| seed.enables_relay()).count();
+        let has_other_relay = has_turn_relay(app, &cluster.name) || enabling > usize::from(enables_relay);
 
         let opposite = match effective {
             EffectiveNetwork::Private => EffectiveNetwork::Public,
@@ -90,11 +102,30 @@ impl Baseline {
             }
         }
 
-        Ok(Self { effective, forecasts, has_relay })
+        Ok(Self { effective, forecasts, enables_relay, has_other_relay })
+    }
+
+    /// Stops admitting nodes without UDP if the change has disabled the cluster's only relay.
+    pub(super) async fn stop_admitting_relayed(
+        &self,
+        app: &App,
+        actor: &Actor,
+        cluster: &str,
+    ) -> Result<(), Problem> {
+        let after = app.service.cluster(cluster)?;
+        let has_lost_relay = self.enables_relay && !self.has_other_relay && !after.enables_relay();
+        let is_configured = after.name.as_str() == DEFAULT_CLUSTER
+            && app.controls.reloader().config().admit_relayed == Some(true);
+
+        if has_lost_relay && !is_configured {
+            app.service.limit_cluster(UnixMs::now(), actor, cluster, Some(false), None).await?;
+        }
+        Ok(())
     }
 
     /// Describes the effect of a change that leaves the cluster with the network type `effective`.
-    pub(super) fn effect(&self, effective: EffectiveNetwork) -> SeedEffect {
+    /// `seed` is the changed seed, or `None` if it was deleted.
+    pub(super) fn effect(&self, effective: EffectiveNetwork, seed: Option<&SeedRow>) -> SeedEffect {
         let is_changed = effective != self.effective;
         let is_public = effective == EffectiveNetwork::Public;
         let affected = if is_changed { self.forecasts.as_slice() } else { &[] };
@@ -110,7 +141,13 @@ impl Baseline {
             ));
         }
         summary.extend(rejected.iter().map(SeedRejection::sentence));
-        if is_public && !self.has_relay {
+
+        let had_relay = self.has_other_relay || self.enables_relay;
+        let has_relay = self.has_other_relay || seed.is_some_and(SeedRow::enables_relay);
+        if has_relay != had_relay {
+            summary.push(if has_relay { RELAY_ENABLED } else { RELAY_DISABLED }.to_owned());
+        }
+        if is_public && !has_relay {
             summary.push(NO_RELAY.to_owned());
         }
 
@@ -119,7 +156,7 @@ impl Baseline {
             effective: effective.as_str(),
             upgraded,
             rejected,
-            relay: self.has_relay,
+            relay: has_relay,
             summary,
         }
     }
