@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use meetpoint_proto::host_proof::HostTrust;
@@ -76,6 +77,10 @@ pub(crate) enum UnprovenHost {
     )]
     NoProof,
 }
+
+// A panic cannot leave `Hosts` inconsistent, and released programs rely on these traits.
+impl UnwindSafe for Pins {}
+impl RefUnwindSafe for Pins {}
 
 impl Eq for Pins {}
 
