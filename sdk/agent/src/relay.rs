@@ -218,6 +218,11 @@ impl Relays {
         self.server().is_some_and(Server::is_member_relay)
     }
 
+    /// Returns whether a stream is needed even if UDP works. Some relays have no UDP address.
+    fn prefers_stream(&self) -> bool {
+        self.keeps_stream || self.server().is_some_and(|server| server.stun.is_empty())
+    }
+
     pub(crate) fn server(&self) -> Option<&Server> {
         self.server.as_ref()
     }
@@ -350,7 +355,7 @@ impl Relays {
         }
 
         self.udp = Udp::Works;
-        if !self.is_socket_replaced() && !self.keeps_stream {
+        if !self.is_socket_replaced() && !self.prefers_stream() {
             self.dial.cancel(cx.env);
             self.end_ungranted_streams(now, cx.env);
         }

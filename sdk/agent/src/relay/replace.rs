@@ -89,7 +89,7 @@ impl Relays {
 
     /// Whether the allocation is on a stream, although the main socket could carry it.
     fn is_substitute(&self, client: &Client) -> bool {
-        client.is_stream() && self.udp == Udp::Works && !self.keeps_stream
+        client.is_stream() && self.udp == Udp::Works && !self.prefers_stream()
     }
 
     /// The allocations that are to be replaced.

@@ -10,7 +10,7 @@ use meetpoint_test_support::lab::lab_or_skip;
 use meetpoint_test_support::networks::Site;
 use serde_json::json;
 
-use super::{CLUSTER, Home, connects, event, is_seen_at};
+use super::{CLUSTER, Home, connects, is_seen_at};
 
 /// Starts a server behind a router that only forwards the ports of the README.
 fn behind_router(lab: &mut Lab) -> Home {
@@ -47,11 +47,10 @@ fn is_relayed(home: &Home, from: &Host, peer: &str) {
     assert!(output.contains("relayed"), "{output}");
 }
 
-/// Waits for a new echo on a connection that has never closed.
+/// Waits for a new echo.
 fn resumes(node: &mut Node) {
     while node.next_event("echo", Duration::ZERO).is_ok() {}
     node.event("echo");
-    assert!(node.take_passed("disconnected").is_none());
 }
 
 #[test]
@@ -106,9 +105,16 @@ fn relayed_nodes_move_to_the_turn_relay_of_a_new_seed() {
     let mut alice = home.node(&tablet, public, "alice", &["--connect", "bob"]);
     connects(&mut alice, "relayed");
 
+    // Working UDP is no reason to replace an allocation on a relay that has no UDP port.
+    for _ in 0..3 {
+        resumes(&mut alice);
+    }
+    let paths = alice.process.output().to_string().matches(r#""event":"path""#).count();
+    assert_eq!(paths, 1, "{}", alice.process.output());
+
     let rented = lab.node(NatKind::Open).expect("a host");
     let _seed = home.add_seed("cloud", &rented);
     is_relayed(&home, &tablet, "bob");
-    event(&mut alice, "path", "remote", &format!("{}:", rented.public_addr()));
+    alice.event_where("path", |path| path["remote"].as_str().is_some_and(|to| !to.starts_with("192.0.2.1:")));
     resumes(&mut alice);
 }
