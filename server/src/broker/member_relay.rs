@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use meetpoint_broker::ConnId;
 use meetpoint_proto::wire::{MEMBER_RELAY_NAME, ServerMessage, StunAccess};
-use meetpoint_proto::{ClusterName, EffectiveNetwork, PresenceId};
+use meetpoint_proto::{ClusterName, PresenceId};
 use meetpoint_relay::{StunObservation, StunRequest};
 use tokio::sync::mpsc;
 use tracing::error;
@@ -36,7 +36,7 @@ impl MemberRelayLink {
 }
 
 impl BrokerTask {
-    /// Sends a member of a private cluster its credential.
+    /// Sends its credential to a page on a private network, or to the peer of such a page.
     pub(super) fn offer_member_relay(&mut self, conn: ConnId, presence: PresenceId, until_unix_s: u64) {
         self.start_member_relay();
 
@@ -70,14 +70,15 @@ impl BrokerTask {
 
     /// Passes an event on to the member relay, unless it introduces nodes that may not use it.
     pub(super) fn notify_member_relay(&mut self, cluster: &ClusterName, request: StunRequest) {
-        let is_introduction =
-            matches!(request, StunRequest::Introduced { lifetime, .. } if !lifetime.is_zero());
-        let may_use = || {
-            self.member_relay.shared_with.contains(cluster)
-                || self.service.cache().effective(cluster) == Some(EffectiveNetwork::Private)
+        let is_allowed = match request {
+            StunRequest::Introduced { a, b, lifetime } if !lifetime.is_zero() => {
+                self.member_relay.shared_with.contains(cluster)
+                    || self.broker.sessions_need_member_relay(a, b)
+            }
+            _ => true,
         };
 
-        if !is_introduction || may_use() {
+        if is_allowed {
             self.member_relay.requests.tell(request);
         }
     }

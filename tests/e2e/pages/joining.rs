@@ -58,6 +58,24 @@ fn a_private_cluster_relays_for_a_page_without_udp(lab: Lab, browser: Browser) {
     finish_transfer(&page);
 }
 
+in_each_browser!(a_page_stays_connected_through_an_upgrade_without_a_relay);
+fn a_page_stays_connected_through_an_upgrade_without_a_relay(lab: Lab, browser: Browser) {
+    let mut rig = Rig::private(lab);
+    let laptop = rig.lab.host_behind(&mut rig.office.gateway).expect("a host");
+    let _peer = rig.rust_peer();
+    rig.allow_origin(ORIGIN);
+    let page = rig.join(browser, &laptop, "alice");
+    begin_transfer(&page, "speed");
+
+    let seed = json!({ "host": rig.server_host.public_addr(), "port": 8080 }).to_string();
+    let (status, body) =
+        rig.server.operate(&rig.server_host, "PUT", "/v1/clusters/default/seeds/main", &seed);
+    assert_eq!(status, 201, "{body}");
+
+    finish_transfer(&page);
+    rig.expect_reachable("alice");
+}
+
 in_each_browser!(the_error_for_an_untrusted_certificate_lists_the_likely_causes);
 fn the_error_for_an_untrusted_certificate_lists_the_likely_causes(lab: Lab, browser: Browser) {
     let rig = Rig::public(lab);

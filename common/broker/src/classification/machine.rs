@@ -392,6 +392,13 @@ impl Broker {
         }
     }
 
+    /// Updates the class of a member without UDP, which depends on whether there is a relay.
+    pub(crate) fn review_class_without_udp(&mut self, now: Instant, conn: ConnId) {
+        if self.class_without_udp(conn).is_some() {
+            self.classify(now, conn, Trigger::UdpChanged);
+        }
+    }
+
     /// Returns the class of a member that has lost UDP since it was observed.
     ///
     /// The member has passed its check, so it stays in the cluster. It also keeps its addresses,
@@ -402,7 +409,7 @@ impl Broker {
             && presence.addresses.is_observed()
             && presence.addresses.is_udp_blocked();
 
-        is_lost.then(|| Found::without_udp(self.relays(conn).any(|relay| !relay.ips.is_empty())))
+        is_lost.then(|| Found::without_udp(self.has_relay(conn)))
     }
 
     /// Resends a member's class if its reachability has changed. Does nothing during a test, since

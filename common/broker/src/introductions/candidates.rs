@@ -18,7 +18,7 @@ use meetpoint_proto::wire::{Candidate, CandidateKind, MAX_GUESSED_PORTS, PortWin
 use meetpoint_proto::{Allocator, EffectiveNetwork, Mapping, NatBehavior};
 
 use crate::Broker;
-use crate::relays::member_relay::{is_on_member_relay, uses_member_relay};
+use crate::relays::member_relay::is_on_member_relay;
 use crate::source::same_site;
 use crate::state::Presence;
 
@@ -53,7 +53,7 @@ impl Broker {
         }
 
         let relayed = node.relays.addrs(now);
-        if uses_member_relay(effective, node, recipient) {
+        if self.needs_member_relay(node, recipient) {
             return relayed.iter().any(is_on_member_relay);
         }
 

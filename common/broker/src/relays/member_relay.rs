@@ -6,7 +6,8 @@
 //! In a private cluster, it connects *pages*, which are nodes that run in a web browser.
 //! An effectively PRIVATE cluster does not use the TURN relay, and a page cannot send UDP. If a
 //! pair in such a cluster includes a page, both nodes use the member relay instead. Native nodes
-//! only learn about that relay when they need it.
+//! only learn about that relay when they need it. Such a pair keeps it after the cluster becomes
+//! public, until the cluster has another relay.
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -70,14 +71,33 @@ impl Broker {
     }
 
     pub(crate) fn pair_uses_member_relay(&self, [a, b]: [ConnId; 2]) -> bool {
-        let pair = self.with_cluster(a).zip(self.presence(b));
-        pair.is_some_and(|((a, cluster), b)| {
-            cluster.member_relay().is_some() || uses_member_relay(cluster.config.effective, a, b)
-        })
+        let pair = self.presence(a).zip(self.presence(b));
+        pair.is_some_and(|(a, b)| self.shares_member_relay(a) || self.needs_member_relay(a, b))
+    }
+
+    /// Returns whether the member relay is the only way for two sessions to reach each other.
+    #[must_use]
+    pub fn sessions_need_member_relay(&self, a: PresenceId, b: PresenceId) -> bool {
+        let presence = |id| self.presence(*self.presences.get(&id)?);
+        presence(a).zip(presence(b)).is_some_and(|(a, b)| self.needs_member_relay(a, b))
+    }
+
+    /// Returns whether the member relay is the only way for two members to reach each other.
+    pub(crate) fn needs_member_relay(&self, a: &Presence, b: &Presence) -> bool {
+        (a.is_page() || b.is_page()) && self.is_private_without_relay(a) && self.is_private_without_relay(b)
+    }
+
+    /// Returns whether a member is on a private network, and has no other relay to use.
+    fn is_private_without_relay(&self, node: &Presence) -> bool {
+        let Some(cluster) = self.clusters.get(&node.cluster) else { return false };
+        let has_relay = |conn: &ConnId| self.has_relay(*conn);
+
+        cluster.config.effective == EffectiveNetwork::Private
+            || (node.identity.has_private_source() && !cluster.members.get(&node.node).is_some_and(has_relay))
     }
 
     fn offer_member_relay(&mut self, now: Instant, conn: ConnId) {
-        let is_private = self.effective_of(conn) == Some(EffectiveNetwork::Private);
+        let is_private = self.presence(conn).is_some_and(|node| self.is_private_without_relay(node));
         let Some(presence) = self.presence_mut(conn) else { return };
         if !is_private || !presence.supports(TAKES_PAGES) {
             return;
@@ -96,7 +116,7 @@ impl Broker {
         let target =
             self.presence(cluster.find(peer)?).filter(|target| cluster.may_ask(requester, target))?;
 
-        let is_private = uses_member_relay(cluster.config.effective, requester, target);
+        let is_private = self.needs_member_relay(requester, target);
         let lacks_allocation =
             |node: &&Presence| (is_private || node.is_page()) && node.relays.addrs(now).is_empty();
         let node = [requester, target].into_iter().find(lacks_allocation)?;
@@ -106,7 +126,7 @@ impl Broker {
             format!(
                 "{name} runs a version that cannot reach web pages in a private cluster; upgrade that node"
             )
-        } else if is_private || self.relays(conn).any(|relay| !relay.ips.is_empty()) {
+        } else if is_private || self.has_relay(conn) {
             format!(
                 "{name} is not connected to the relay, which web pages depend on; check the relay's limits, \
                  and that any proxy forwards WebSockets"
@@ -128,11 +148,6 @@ pub(crate) fn member_relay_access(username: String) -> StunAccess {
         seed: Some(MEMBER_RELAY_NAME.to_owned()),
         ..StunAccess::default()
     }
-}
-
-/// Returns whether two members of a private cluster can only reach each other via the member relay.
-pub(crate) fn uses_member_relay(effective: EffectiveNetwork, a: &Presence, b: &Presence) -> bool {
-    effective == EffectiveNetwork::Private && (a.is_page() || b.is_page())
 }
 
 pub(crate) fn is_on_member_relay(relayed: &SocketAddr) -> bool {

@@ -57,6 +57,8 @@ impl Broker {
         for conn in members {
             if addresses_changed {
                 self.send_cluster(conn);
+                self.refresh_member_relay(now, conn);
+                self.review_class_without_udp(now, conn);
             }
             self.review_relays(now, conn);
         }
@@ -149,6 +151,11 @@ impl Broker {
         let members =
             self.cluster_of(conn).and_then(Cluster::member_relay).map(|relay| (relay, RelayState::Open));
         linked.map(|seed| (&seed.site.relay, seed.state)).chain(servers).chain(members)
+    }
+
+    /// Returns whether any relay is advertised to a member.
+    pub(crate) fn has_relay(&self, conn: ConnId) -> bool {
+        self.relays(conn).any(|relay| !relay.ips.is_empty())
     }
 
     /// Returns the servers that have a public relay, excluding the member's own server.

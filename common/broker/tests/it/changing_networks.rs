@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use meetpoint_broker::{ConnId, Input};
+use meetpoint_broker::{ConnId, Input, RelayAccess, Seeds};
 use meetpoint_proto::wire::{ClientMessage, Hello, ServerMessage};
 use meetpoint_proto::{Code, EffectiveNetwork, Filtering, Mapping, NatBehavior, NetworkClass, NodeId};
 
@@ -78,6 +78,27 @@ fn a_member_is_unreachable_while_it_has_no_udp() {
 
         rig.live(ROUTINE * 2);
         assert_eq!((class(&rig, conn), rig.refusal(conn)), (expected, None));
+    }
+}
+
+#[test]
+fn a_member_without_udp_counts_as_relayed_while_the_cluster_has_a_relay() {
+    let mut rig = Rig::new(EffectiveNetwork::Public);
+    rig.feed(Input::Relay(RelayAccess::default()));
+    let conn = join_public_host(&mut rig);
+    rig.live(5 * SECOND);
+    let behavior = NatBehavior { udp_blocked: true, ..NatBehavior::default() };
+    rig.say(conn, ClientMessage::Behavior { behavior });
+
+    for member_relay in [true, false] {
+        let seeds = Box::new(Seeds { member_relay, ..Seeds::default() });
+        rig.feed(Input::Seeds { cluster: "default".parse().unwrap(), seeds });
+
+        let relayed = rig.sent(conn).filter_map(|message| match message {
+            ServerMessage::Classified { relayed, .. } => Some(*relayed),
+            _ => None,
+        });
+        assert_eq!(relayed.last(), Some(member_relay));
     }
 }
 

@@ -3,10 +3,9 @@
 //! A page has no UDP socket, and can only connect to the server whose URL it was given. It
 //! allocates immediately after joining, and does not measure or select other relays.
 //!
-//! In an effectively PRIVATE cluster, a page and its peer both use the *member relay*. It is
-//! reached at the address of the control channel, so its traffic stays in the private network.
+//! On a private network without another relay, a page and its peer both use the *member relay*. It
+//! is reached at the address of the control channel, so its traffic stays in that network.
 
-use meetpoint_proto::EffectiveNetwork;
 use meetpoint_proto::wire::{MEMBER_RELAY_IP, MEMBER_RELAY_NAME, StunAccess};
 use web_time::Instant;
 
@@ -22,9 +21,6 @@ impl Agent {
     /// Handles a credential for the member relay by creating or renewing an allocation there.
     pub(super) fn on_member_relay(&mut self, now: Instant, access: StunAccess) {
         let Some(membership) = &self.membership else { return };
-        if membership.effective != EffectiveNetwork::Private {
-            return;
-        }
 
         // Ignore any addresses, so that a server cannot direct a private node to another host.
         let StunAccess { username, password, stream_nonce, .. } = access;

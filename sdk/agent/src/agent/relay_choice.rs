@@ -30,7 +30,7 @@ impl Agent {
         servers.truncate(MAX_OTHER_SITES);
         closed.truncate(MAX_RELAYS);
         let has_other_servers = servers != self.relay_list.servers;
-        self.relay_list = RelayList { servers, closed, members: None };
+        self.relay_list = RelayList { servers, closed, members: self.relay_list.members.take() };
         if has_other_servers {
             self.sites = Sites::new(membership, &self.network, &self.relay_list, self.env.is_page);
         }

@@ -48,7 +48,7 @@ pub(super) struct RelayList {
     pub(super) servers: Vec<StunAccess>,
     /// The identifying IP addresses of relays that are not accepting new clients.
     pub(super) closed: Vec<IpAddr>,
-    /// The member relay, if this node has needed it in an effectively PRIVATE cluster.
+    /// The member relay, if this node has needed it to reach a page, or is a page.
     pub(super) members: Option<StunAccess>,
 }
 
@@ -65,7 +65,10 @@ impl Sites {
 
         let others = std::mem::take(&mut first.others).into_iter().take(MAX_OTHER_SITES);
         let fallback = at_private_address(&first, control_ip);
-        let all: Vec<StunAccess> = [first].into_iter().chain(others).chain(fallback).collect();
+        let mut all: Vec<StunAccess> = [first].into_iter().chain(others).chain(fallback).collect();
+        if all.iter().all(|access| access.relay.is_empty()) && list.servers.is_empty() {
+            all.extend(list.members.clone());
+        }
 
         let is_connected =
             |access: &StunAccess| access.servers.iter().any(|server| server.primary.ip() == control_ip);
