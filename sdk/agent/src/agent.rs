@@ -281,7 +281,7 @@ impl Agent {
         }
 
         self.control.start_clock(now);
-        self.detect_overload(now);
+        self.handle_timer_lag(now);
 
         self.dispatch(now, input);
         self.settle(now);
@@ -362,7 +362,7 @@ impl Agent {
     /// Handles expired timers. Call this at the time returned by [`Agent::poll_timeout`]. Calling
     /// it earlier or later is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.detect_overload(now);
+        self.handle_timer_lag(now);
 
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {

@@ -177,6 +177,8 @@ pub(crate) enum Input<'a> {
     Busy,
     /// Data is being sent, but none is being received.
     Unheard,
+    /// The process was frozen at `since`, and is running again.
+    Continued { since: Instant },
     /// Data has stopped flowing in both directions.
     Paused,
     /// Full-size packets are being sent. `is_doubted` is set if they appear to be getting lost.
@@ -398,6 +400,8 @@ impl PathAgent {
             Input::RelayChoice(relays) => self.relays_chosen(now, cx, relays),
             Input::NewRelays => self.retry_relays(),
             Input::Busy => self.on_busy(now),
+            Input::Continued { since } if self.is_busy(since) => self.doubt(now),
+            Input::Continued { .. } => {}
             Input::Unheard => {
                 self.leave_detour();
                 self.pairs.check_selected_if_responsive(now);

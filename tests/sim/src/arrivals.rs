@@ -11,6 +11,10 @@ use super::world::{Arrival, CONTROL_PORT, DATA, World};
 
 impl World {
     pub(super) fn arrive(&mut self, arrival: Arrival) {
+        if let Some(node) = self.frozen_recipient(&arrival) {
+            return self.nodes[node].backlog.get_or_insert_default().push(arrival);
+        }
+
         let at = self.start + self.now;
         match arrival {
             Arrival::AtMiddlebox { site, from, to, payload } => {
@@ -114,6 +118,10 @@ impl World {
             Some((index, node.socket_at(port)?))
         });
         let Some((index, socket)) = found else { return };
+        if let Some(backlog) = &mut self.nodes[index].backlog {
+            return backlog.push(Arrival::AtHost { site, from, to, payload: payload.to_vec() });
+        }
+
         self.tap.iter_mut().for_each(|tap| tap.push((Some(index), from, payload.to_vec())));
         let node = &mut self.nodes[index];
         node.traffic.note_udp(1, payload);

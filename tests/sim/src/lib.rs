@@ -18,6 +18,7 @@ pub mod middlebox;
 pub mod nats;
 mod node;
 pub mod oracle;
+mod pauses;
 mod relays;
 pub mod reported;
 pub mod seeds;

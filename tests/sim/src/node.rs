@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::time::Instant;
 
 use meetpoint_agent::{Agent, CandidatePair, Channel, Ended, Path, Socket};
 use meetpoint_broker::ConnId;
@@ -10,6 +11,7 @@ use meetpoint_proto::{EffectiveNetwork, Evidence, NatBehavior, NetworkClass, Nod
 
 use super::containers::Container;
 use super::reported::Reported;
+use super::world::Arrival;
 
 /// Bytes of one node on the wire of its uplink: sent, and received.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -74,6 +76,8 @@ pub struct Node {
     pub(super) container: Option<Container>,
     /// The node's link is down.
     pub(super) is_unplugged: bool,
+    /// What has arrived since the process was frozen. `None` while it is running.
+    pub(super) backlog: Option<Vec<Arrival>>,
     /// The node's address on a second network of its site, if it is on two.
     pub(super) second_ip: Option<IpAddr>,
     /// The node has received its peer's data.
@@ -96,6 +100,10 @@ pub struct Node {
 }
 
 impl Node {
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.agent.poll_timeout().filter(|_| self.backlog.is_none())
+    }
+
     pub(super) fn open_survey(&mut self) {
         self.survey = Some(self.next_probe);
         self.next_probe += 1;

@@ -467,6 +467,7 @@ impl World {
             ip,
             container: claims.container.map(Container::new),
             is_unplugged: false,
+            backlog: None,
             second_ip: None,
             has_data: false,
             main_port,
@@ -598,7 +599,7 @@ impl World {
     }
 
     fn next_at(&self) -> Option<Duration> {
-        let deadlines = self.nodes.iter().map(|node| node.agent.poll_timeout());
+        let deadlines = self.nodes.iter().map(Node::deadline);
         let introducers = self.introducers.machines.values().map(meetpoint_broker::Introducer::poll_timeout);
         let deadlines =
             deadlines.chain(introducers).chain([self.broker.poll_timeout(), self.stun.poll_timeout()]);
@@ -624,7 +625,7 @@ impl World {
         }
         self.introducers_due(at);
         for node in 0..self.nodes.len() {
-            if is_due(self.nodes[node].agent.poll_timeout()) {
+            if is_due(self.nodes[node].deadline()) {
                 self.nodes[node].agent.handle_timeout(at);
                 self.drain_node(node);
             }

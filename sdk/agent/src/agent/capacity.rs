@@ -11,6 +11,7 @@ use web_time::{Duration, Instant};
 
 use super::Agent;
 use crate::api::{Limit, Output};
+use crate::path;
 
 /// The maximum number of active tickets for one peer. The total may be `max_peers` higher.
 const MAX_TICKETS: usize = 256;
@@ -21,6 +22,9 @@ const MAX_USED_TICKETS: usize = 4_096;
 const BUSY_RETRY_DELAY_MS: u64 = 2_000;
 /// A timer that is this late shows that the node is short of CPU time.
 const MAX_TIMER_LAG: Duration = Duration::from_millis(500);
+/// A timer that is this late shows that the process was frozen for so long that its peers may have
+/// given up their paths.
+const MIN_PAUSE: Duration = Duration::from_secs(4);
 /// A request that a responsive server has not handled after this time is waiting in a queue.
 const QUEUED_AFTER: Duration = Duration::from_secs(1);
 
@@ -140,13 +144,18 @@ impl Agent {
         Refusal::new(Code::TooManyIntroductions).retry_after_ms(BUSY_RETRY_DELAY_MS)
     }
 
-    /// Records whether timers are overdue. Pages are exempt, because browsers throttle the timers
-    /// of background tabs.
-    pub(super) fn detect_overload(&mut self, now: Instant) {
-        if !self.env.is_page
-            && self.timers.next().is_some_and(|due| now.saturating_duration_since(due) >= MAX_TIMER_LAG)
-        {
-            self.tickets.overloaded_at = Some(now);
+    /// Reacts to overdue timers. Pages are exempt, because browsers throttle the timers of
+    /// background tabs.
+    pub(super) fn handle_timer_lag(&mut self, now: Instant) {
+        let Some(due) = self.timers.next().filter(|_| !self.env.is_page) else { return };
+        let lag = now.saturating_duration_since(due);
+        if lag < MAX_TIMER_LAG {
+            return;
+        }
+
+        let is_known = self.tickets.overloaded_at.replace(now).is_some_and(|at| now < at + MIN_PAUSE);
+        if lag >= MIN_PAUSE && !is_known {
+            self.feed_paths(now, || path::Input::Continued { since: due });
         }
     }
 

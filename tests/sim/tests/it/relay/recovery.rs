@@ -3,12 +3,15 @@
 use meetpoint_agent::Counters;
 use meetpoint_proto::wire::RelayState;
 use meetpoint_sim::seeds::Fault;
+use meetpoint_test_support::rng::SeededRng;
 
 use super::*;
 
 /// How often the SDK reads its packet counters.
 const TICK: Duration = Duration::from_millis(500);
 const RECOVERY_LIMIT: Duration = Duration::from_secs(5);
+/// Leaves time for QUIC's retransmissions, which the simulator does not model.
+const PAUSE_RECOVERY_LIMIT: Duration = Duration::from_secs(2);
 const NATS: [Nat; 3] = [Nat::PortRestricted, Nat::Random, Nat::UdpBlocked];
 /// No direct path exists between any two of these.
 const RELAYED_NATS: [Nat; 2] = [Nat::Random, Nat::UdpBlocked];
@@ -202,4 +205,52 @@ fn a_node_without_connections_does_not_hurry() {
 
     // Each node tries two transports, and then waits for 15 s.
     assert!((1..=2 * 2 * 600 / 15).contains(&(after - before)), "{}", after - before);
+}
+
+#[test]
+fn data_flows_again_soon_after_a_frozen_node_continues() {
+    let mut late = Vec::new();
+
+    for seed in 0..crate::seed_count(200) {
+        let mut rng = SeededRng::new(seed);
+        let nats = [rng.pick(&NATS), rng.pick(&NATS)];
+        let frozen = rng.pick(&[0, 1]);
+        let length = Duration::from_millis(1_000 + rng.below(38_000));
+        let case = format!("seed {seed}: {nats:?}, node {frozen} is frozen for {length:?}");
+
+        let mut world = nearly_equal_world(seed, Duration::from_millis(2), nats);
+        pause(&mut world, 5);
+        connect(&mut world);
+        keep_talking(&mut world, 1 + rng.below(15), &case);
+
+        freeze_while_busy(&mut world, frozen, length);
+        world.thaw(frozen, rng.pick(&[false, true]));
+
+        let mut timeline = Timeline::default();
+        let silence = watch_echo(&mut world, RECOVERY_LIMIT * 4, |world| timeline.note(world));
+        if silence.is_none_or(|silence| silence > PAUSE_RECOVERY_LIMIT) {
+            late.push(format!("{case}: {silence:?}\n{}", timeline.lines.join("\n")));
+        }
+        finish(&world);
+    }
+
+    assert!(late.is_empty(), "{} are late:\n{}", late.len(), late.join("\n"));
+}
+
+/// Freezes a node, while its peer keeps sending and reports the silence as the SDK does.
+fn freeze_while_busy(world: &mut World, frozen: usize, length: Duration) {
+    let end = world.now() + length;
+    let running = 1 - frozen;
+    let peer = world.nodes[frozen].id;
+    world.freeze(frozen);
+
+    while world.now() < end {
+        world.send_data(running);
+        world.input(running, Input::Busy { peer });
+        world.run_until(end.min(world.now() + TICK * 2), |_| false);
+
+        let is_stranded = world.nodes[running].paths.is_empty();
+        world.input(running, Input::Stranded { peer, is_stranded });
+        world.input(running, Input::Unheard { peer });
+    }
 }
