@@ -298,8 +298,13 @@ impl Dialer {
             }
         };
 
-        let supervisor =
-            Supervisor { state: Arc::clone(&state), path: in_use, direction, endpoint: self.quic.clone() };
+        let supervisor = Supervisor {
+            state: Arc::clone(&state),
+            path: in_use,
+            direction,
+            endpoint: self.quic.clone(),
+            shared: Arc::clone(&self.shared),
+        };
         self.background.spawn("connection", Box::pin(supervisor.run(lost)));
         Ok(Connection::new(self.id, state, path, rate_limited, Arc::clone(self.quic.paths())))
     }

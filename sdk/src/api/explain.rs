@@ -55,7 +55,10 @@ pub(super) fn explain_failure(shared: &Shared, word: &str, refusal: Refusal) -> 
     } else {
         let cause = with_evidence("this node", shared, word, Instant::now(), |evidence, _| reason(evidence));
         let cause = cause.unwrap_or_else(|| "check that it is still online".to_owned());
-        format!("the peer did not respond on a direct path, and the cluster has no relay; {cause}")
+        format!(
+            "the peer did not respond on a direct path, and the cluster has no relay (the operator can add \
+             one with `\"relay\": true` on the server's seed); {cause}"
+        )
     };
     Refusal { hint, ..refusal }
 }

@@ -181,6 +181,8 @@ pub(crate) struct State {
     /// The error code to send when the connection closes after lingering.
     pub(crate) close_code: AtomicU64,
     pub(super) close_reason: OnceLock<String>,
+    /// What was wrong with the connection to the server when the last path to the peer was lost.
+    pub(super) server_problem: OnceLock<Box<str>>,
     pub(super) is_lingering: AtomicBool,
     pub(super) node: Arc<Connections>,
 }
@@ -214,6 +216,7 @@ impl State {
             ended: CancellationToken::new(),
             close_code: AtomicU64::new(0),
             close_reason: OnceLock::new(),
+            server_problem: OnceLock::new(),
             is_lingering: AtomicBool::new(false),
             node,
         }
@@ -275,7 +278,12 @@ impl State {
     /// Describes why the connection closed, with all the details that this side knows.
     pub(crate) fn describe(&self, end: &ConnectionError) -> String {
         let reason = self.local_close_reason().filter(|reason| !reason.is_empty());
-        reason.map_or_else(|| self.reason(end).to_string(), str::to_owned)
+        let reason = reason.map_or_else(|| self.reason(end).to_string(), str::to_owned);
+
+        match self.server_problem.get() {
+            Some(problem) => format!("{reason}, and this node is disconnected from its server: {problem}"),
+            None => reason,
+        }
     }
 }
 

@@ -12,10 +12,10 @@ use quinn::{ConnectionError, StreamId};
 
 use super::lifetime::{State, is_node_end};
 use super::permit::{Direction, allows, denied};
-use super::shared::PeerUse;
+use super::shared::{PeerUse, Shared};
 use super::undelivered::Undelivered;
 use crate::quic::close_reason::CloseReason;
-use crate::quic::phrases::{DENIED, LAPSED, LINGER_EXPIRED, NODE_DROPPED, NODE_FAILED, STALLED};
+use crate::quic::phrases::{DENIED, LAPSED, LINGER_EXPIRED, NODE_DROPPED, NODE_FAILED, PATH_LOST, STALLED};
 use crate::quic::{CLOSE_LOST, Quic, is_turned_away, linger};
 
 /// How long a graceful close waits for an unresponsive peer. This is long enough to repair a path.
@@ -29,6 +29,7 @@ pub(super) struct Supervisor {
     pub(super) path: Arc<PeerUse>,
     pub(super) direction: Direction,
     pub(super) endpoint: Quic,
+    pub(super) shared: Arc<Shared>,
 }
 
 /// The outcome of supervising a connection.
@@ -59,13 +60,23 @@ impl Supervisor {
                 }
                 never = outgoing.run() => match never {},
                 never = blocked_opens.warn_if_stuck(&identity.name, protocol, limits) => match never {},
-                reason = lost => End::Lost(node.cause_of_loss(reason)),
+                reason = lost => self.explain_loss(reason),
                 end = self.linger_when_unused() => end,
             };
 
             Box::pin(self.finish(&end)).await;
             drop(running);
         }
+    }
+
+    /// Adds what this node knows about its own situation to the reason for a lost peer.
+    fn explain_loss(&self, reason: &'static str) -> End<'_> {
+        let reason = self.state.node.cause_of_loss(reason);
+        if let Some(problem) = self.shared.server_problem().filter(|_| reason == PATH_LOST) {
+            self.state.server_problem.get_or_init(|| problem.into());
+        }
+
+        End::Lost(reason)
     }
 
     async fn linger_when_unused(&self) -> End<'_> {
