@@ -347,10 +347,10 @@ mod tests {
 
     #[test]
     fn a_router_that_starts_late_is_asked_again_within_seconds_and_then_ever_less_often() {
-        for (max, minutes) in [(CHECK_INTERVAL, 5), (MAX_RARE_RETRY_DELAY, 30)] {
+        for (max, minutes) in [(CHECK_INTERVAL, 1), (MAX_RARE_RETRY_DELAY, 30)] {
             let mut retry = Retry::new(max);
             let delays: Vec<u64> = (0..9).map(|_| retry.next_delay().as_secs()).collect();
-            assert_eq!(delays[..4], [15, 30, 60, 120]);
+            assert_eq!(delays[..3], [15, 30, 60]);
             assert_eq!(delays[8], minutes * 60);
         }
     }

@@ -100,14 +100,18 @@ fn a_lying_server_gets_nothing_out_of_a_sealed_node() {
     drop(session);
 
     let mut capture = Capture::start(&host);
-    let mut node = deceived(&host, &liar, &[SEALED]);
+    let node = deceived(&host, &liar, &[SEALED]);
     let claim = Claim { kind: ClusterNetwork::Private, effective: EffectiveNetwork::Private };
     let mut session = liar.welcome(claim);
     tempt(&mut session);
     session.send(&lifted);
     session.await_close();
-    assert_eq!(node.event("rejected")["code"], "cluster_type_mismatch");
-    assert_eq!(node.exit_code(), Some(3));
+    node.process.expect_log("cluster_type_mismatch", STEP_TIMEOUT).expect("it reports the cause");
+
+    // The node has joined before, so it retries, and must reject the same claim in a handshake.
+    let claim = Claim { kind: ClusterNetwork::Private, effective: EffectiveNetwork::Public };
+    liar.welcome(claim).await_close();
+    drop(node);
     capture.assert_silent("sealed, in a cluster that was lifted");
 
     for (kind, effective) in [

@@ -11,7 +11,7 @@ use super::{Rig, prints, url};
 fn the_control_port_is_enough() {
     let Some(rig) = Rig::new("the_control_port_is_enough", &[], &[]) else { return };
     rig.site.pass_only(8080);
-    prints(&mut rig.ping(&url(8080)), "gets no response from UDP port 3478 on the server");
+    prints(&mut rig.ping(&url(8080)), "gets no response from UDP port 3478 of its STUN server");
     let found = succeeds(&mut rig.command(&url(8080), &["netcheck"]));
     assert!(found.contains("no UDP response from 20.0.0.1:3478") && !found.contains("rejected"), "{found}");
 }

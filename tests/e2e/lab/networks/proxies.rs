@@ -47,7 +47,7 @@ fn a_socks_proxy_is_enough() {
     rig.site.filter("drop");
     prints(
         rig.ping(&url(8080)).env("ALL_PROXY", rig.site.proxy("socks5://anna:p%40ss@")),
-        &format!("uses the proxy {};", rig.site.proxy("socks5://")),
+        &format!("uses the proxy {}", rig.site.proxy("socks5://")),
     );
 }
 

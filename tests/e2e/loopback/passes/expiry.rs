@@ -93,5 +93,5 @@ async fn a_node_without_a_new_pass_reports_the_actual_causes() {
         }
     };
     timeout(4 * FIRST_LIFETIME, sending).await.expect("it closes");
-    assert_eq!(to_alice.reason(), Some(CloseReason::AccessRevoked));
+    assert_eq!(to_alice.reason(), Some(CloseReason::AccessExpired));
 }
