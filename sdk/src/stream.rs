@@ -154,13 +154,13 @@ impl Node {
     /// ```no_run
     /// # async fn example(node: meetpoint::Node) -> Result<(), Box<dyn std::error::Error>> {
     /// let listener = node.listen("echo")?;
-    /// while let Ok((stream, _peer)) = listener.accept().await {
+    /// loop {
+    ///     let (stream, _peer) = listener.accept().await?;
     ///     tokio::spawn(async move {
     ///         let (mut reader, mut writer) = stream.into_split();
     ///         tokio::io::copy(&mut reader, &mut writer).await
     ///     });
     /// }
-    /// # Ok(())
     /// # }
     /// ```
     ///

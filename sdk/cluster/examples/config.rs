@@ -16,11 +16,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let (key, value) = argument.split_once('=').ok_or("key=value")?;
         cluster.state().set(key, value.to_owned()).await?;
     }
-    while let Ok((key, value)) = changes.recv().await {
+    loop {
+        let (key, value) = changes.recv().await?;
         match value {
             Some(value) => println!("{key}={}", String::from_utf8_lossy(&value)),
             None => println!("{key} is gone"),
         }
     }
-    Ok(())
 }

@@ -164,7 +164,7 @@ impl Protocol {
     }
 
     /// Waits for the next incoming connection for this protocol, or returns `None` if the node has
-    /// shut down.
+    /// shut down. [`Node::state`](crate::Node::state) then holds the reason.
     ///
     /// Use [`Connection::peer`] or [`Connection::peer_name`] to identify the peer. Up to 64
     /// connections can be waiting to be accepted, plus one for each peer after the first. While

@@ -102,6 +102,7 @@ impl Node {
     }
 
     /// Waits for the next incoming connection, or returns `None` if the node has shut down.
+    /// [`Node::state`] then holds the reason.
     ///
     /// This method returns connections that peers open with [`Node::connect`] or
     /// [`Node::connect_when_present`]. Up to 64 of them can be waiting to be accepted, plus one for

@@ -32,6 +32,9 @@ use super::{Listener, PeerIdentity, Stream};
 ///     }
 /// };
 /// axum::serve(listener, router).with_graceful_shutdown(stop).await?;
+/// if let meetpoint::ServerState::Ended { reason } = &node.state().borrow().server {
+///     return Err(reason.as_str().into());
+/// }
 /// node.leave().await;
 /// # Ok(())
 /// # }

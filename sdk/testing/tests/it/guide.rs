@@ -5,9 +5,10 @@ use std::io;
 use meetpoint::{Listener, Node, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Handles requests until the node shuts down.
-pub async fn serve(listener: Listener) {
-    while let Ok((stream, _peer)) = listener.accept().await {
+/// Handles requests until the node shuts down, and then returns the reason.
+pub async fn serve(listener: Listener) -> io::Result<()> {
+    loop {
+        let (stream, _peer) = listener.accept().await?;
         tokio::spawn(respond(stream));
     }
 }
