@@ -77,12 +77,9 @@ impl Control {
         };
         let step = if self.is_member() { Step::Lost } else { Step::None };
         self.state = State::Suspended { retry_at };
+        self.is_moving = false;
         self.servers.end_round();
         env.push(Output::CloseControl);
-
-        if matches!(step, Step::Lost) || std::mem::take(&mut self.is_moving) {
-            env.event(Event::Disconnected { refusal: None, retry_in: Duration::ZERO });
-        }
         env.event(Event::Disconnected { refusal: None, retry_in: Duration::ZERO });
         step
     }

@@ -68,3 +68,12 @@ fn waking_node_soon_gives_up_a_dead_connection() {
     rig.advance(SECOND);
     assert!(is_lost(&mut rig));
 }
+
+#[test]
+fn a_suspension_is_reported_once() {
+    let mut rig = idle_at(TAKES_DORMANCY - 1);
+    rig.take();
+
+    rig.input(Input::Power(Power::Suspend));
+    assert!(matches!(rig.events()[..], [Event::Disconnected { .. }]));
+}
