@@ -163,3 +163,25 @@ fn the_rejection_of_a_silent_node_names_the_port() {
     let names_port = |message: &ServerMessage| matches!(message, ServerMessage::Rejected(refusal) if refusal.hint.contains("UDP port 3478 of the server"));
     assert!(rig.sent(conn).any(names_port));
 }
+
+#[test]
+fn members_on_private_networks_share_their_addresses_whatever_their_uplinks() {
+    let mut rig = Rig::new(EffectiveNetwork::Public);
+    let members = [(1, "10.0.0.2", "20.0.0.11:7000"), (2, "192.168.5.2", "20.0.0.12:7000")];
+    let [target, requester] = members.map(|(n, ip, uplink)| {
+        let conn = rig.join(n, &format!("{ip}:5000"), ip);
+        let host = vec![addr(&format!("{ip}:7000"))];
+        rig.say(conn, ClientMessage::Candidates { host, relay: Vec::new(), mapped: Vec::new() });
+        rig.observe(conn, uplink);
+        conn
+    });
+    rig.live(15 * SECOND);
+
+    rig.say(requester, connect("node-1", false));
+    rig.live(SECOND);
+
+    for (conn, expected) in [(requester, "10.0.0.2:7000"), (target, "192.168.5.2:7000")] {
+        let candidates = &rig.introductions(conn)[0].candidates;
+        assert!(candidates.iter().any(|candidate| candidate.addr == addr(expected)), "{candidates:?}");
+    }
+}
