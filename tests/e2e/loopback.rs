@@ -17,6 +17,7 @@ mod lifetimes;
 mod notifications;
 mod pass_sources;
 mod passes;
+mod pauses;
 mod polling;
 mod power;
 mod proxy;

@@ -160,6 +160,8 @@ pub struct Agent {
     repairs: SortedMap<NodeId, Backoff>,
     /// Peers that have connections but no path, as reported by the driver.
     stranded: SortedSet<NodeId>,
+    /// The peers whose paths have finished, and are only kept because they may revive.
+    lost: SortedSet<NodeId>,
     /// The address that the machine sends to the server from.
     source: Option<IpAddr>,
     revocations: Revocations,
@@ -229,6 +231,7 @@ impl Agent {
             budget: path::Budget::default(),
             repairs: SortedMap::new(),
             stranded: SortedSet::new(),
+            lost: SortedSet::new(),
             source: None,
             revocations: Revocations::default(),
             rendezvous: Rendezvous::default(),

@@ -27,7 +27,8 @@
 //! 5. While data is flowing, the path measures routes through other peers. A route that is
 //!    consistently faster is used as a **detour** ([`detours`]).
 //! 6. The path is finished when it has no pairs and no tickets left ([`PathAgent::is_finished`]).
-//!    Its owner decides whether to request a new introduction.
+//!    Its owner decides whether to request a new introduction. A path that was direct can also
+//!    recover without one ([`revival`]).
 //!
 //! If either node is a page, the only possible direct pair is a [`data_channel`].
 //!
@@ -54,6 +55,7 @@ mod plan;
 mod predict;
 mod punch;
 mod relay_choice;
+mod revival;
 mod signaling;
 mod sockets;
 #[cfg(test)]
@@ -290,6 +292,7 @@ enum Timer {
     ChannelDeadline,
     ChannelBackoff,
     Standby,
+    Revival,
 }
 
 /// The state machine for the path to one peer.
@@ -298,6 +301,8 @@ pub(crate) struct PathAgent {
     peer: NodeId,
     keys: Keys,
     pairs: Pairs,
+    /// The direct pair that was most recently selected.
+    last_direct: Option<CandidatePair>,
     tickets: SortedMap<TicketId, Punch>,
     validation: Option<PathValidation>,
     /// The earliest time at which a new connection can trigger another validation.
@@ -332,6 +337,7 @@ impl PathAgent {
             peer,
             keys: Keys::new(own, peer),
             pairs: Pairs::new(own < peer),
+            last_direct: None,
             tickets: SortedMap::default(),
             validation: None,
             next_reuse_validation: None,
@@ -447,6 +453,7 @@ impl PathAgent {
                 Timer::FailedRelays => self.retry_relays(),
                 Timer::Detours => self.measure_detours(now, cx),
                 Timer::Standby => self.restore_standby(now),
+                Timer::Revival => self.check_lost_pair(now, cx),
                 Timer::ChannelDeadline => self.fail_channel(now, cx),
                 // `review_channel` takes the step that each of these timers has delayed.
                 Timer::Signal | Timer::ChannelCheck | Timer::ChannelBackoff => {}
@@ -567,7 +574,9 @@ impl PathAgent {
         self.timers.set(Timer::Consent, self.pairs.deadline());
 
         if self.is_finished() {
+            let revival_at = self.timers.get(&Timer::Revival);
             self.timers = SmallTimers::default();
+            self.timers.set(Timer::Revival, revival_at);
             self.validation = None;
             self.upgrade_backoff = None;
             self.detours = Detours::default();
@@ -578,7 +587,8 @@ impl PathAgent {
             }
         }
 
-        cx.budget.sockets.set_used(self.peer, self.pairs.extra_sockets().collect());
+        let sockets = self.pairs.extra_sockets().chain(self.socket_for_revival());
+        cx.budget.sockets.set_used(self.peer, sockets.collect());
     }
 
     /// Sends the consent checks that are due and handles pairs that have stopped responding.
@@ -609,6 +619,7 @@ impl PathAgent {
         match change {
             Change::None => {}
             Change::Selected(path) => {
+                self.remember(path);
                 self.push(Output::Path(self.path()));
                 if path.kind == PathKind::Direct && self.upgrade_backoff.take().is_some() {
                     self.timers.set(Timer::Upgrade, None);
@@ -679,6 +690,7 @@ impl PathAgent {
         self.upgrade_backoff = None;
         self.timers.set(Timer::Upgrade, None);
         self.is_held = false;
+        self.last_direct = None;
 
         if self.pairs.retain(|_| false) == Change::Lost {
             self.push(Output::Path(None));

@@ -92,6 +92,14 @@ impl Agent {
                 .detail("the ticket for this connection attempt has already been used"));
         }
 
+        // A peer that is online takes precedence over one that may never return.
+        if self.is_full()
+            && !self.peers.contains_key(peer)
+            && let Some(&lost) = self.lost.first()
+        {
+            self.feed_path(now, lost, path::Input::Release);
+        }
+
         let max_peers = self.env.max_peers;
         let known = self.peers.get(peer);
         if known.is_none() && self.is_full() {

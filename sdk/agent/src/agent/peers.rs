@@ -320,8 +320,7 @@ impl Agent {
         self.close_sockets(now);
     }
 
-    /// Calls `run` on a peer's path, then drains the path's outputs and updates its timer. The peer
-    /// is removed once its path has finished.
+    /// Calls `run` on a peer's path, then drains the path's outputs and updates its timer.
     fn with_path(&mut self, now: Instant, peer: NodeId, run: impl FnOnce(&mut PathAgent, &mut Context<'_>)) {
         self.budget.scale(self.peers.len());
         let has_choice = self.has_relay_choice();
@@ -335,6 +334,7 @@ impl Agent {
             network: &self.network,
             allocations: self.relays.allocations(),
             has_choice,
+            is_awaited: self.stranded.contains(&peer) || self.repairs.contains_key(&peer),
             is_observed: [false, true].map(|ipv6| self.nat.is_observed(ipv6)),
         };
         run(path, &mut cx);
@@ -345,15 +345,32 @@ impl Agent {
             self.handle_path_output(now, peer, output);
         }
 
+        self.retire_if_finished(now, peer);
+
         let deadline = self.peers.get(&peer).and_then(|peer| peer.path.poll_timeout());
         self.timers.set(Timer::Path(peer), deadline);
+    }
 
-        if let Some(finished) = self.peers.get(&peer).filter(|peer| peer.path.is_finished()) {
-            self.peer_names.remove(&(folded_name(finished.name.as_str()), peer));
-            self.budget.sockets.set_used(peer, SortedSet::default());
-            self.peers.remove(&peer);
-            self.relays.release(now, peer);
-            for number in self.requests.of_roaming(peer) {
+    /// Releases the resources of a finished path. The peer is removed unless the path may revive.
+    fn retire_if_finished(&mut self, now: Instant, id: NodeId) {
+        let Some(peer) = self.peers.get_mut(&id).filter(|peer| peer.path.is_finished()) else {
+            self.lost.remove(&id);
+            return;
+        };
+
+        let was_lost = self.lost.contains(&id);
+        if !peer.path.may_revive() {
+            self.peer_names.remove(&(folded_name(peer.name.as_str()), id));
+            self.budget.sockets.set_used(id, SortedSet::default());
+            self.peers.remove(&id);
+            self.lost.remove(&id);
+        } else if self.lost.insert(id) {
+            peer.path.await_revival(now, self.id);
+        }
+
+        if !was_lost {
+            self.relays.release(now, id);
+            for number in self.requests.of_roaming(id) {
                 self.drop_request(number);
             }
         }

@@ -172,7 +172,7 @@ impl Agent {
             // These requests wait for the next welcome.
             if was_held {
                 self.schedule_repair(now, id);
-            } else if was_open {
+            } else if was_open || self.stranded.contains(&id) {
                 self.request_reintroduction(now, id);
             }
         }

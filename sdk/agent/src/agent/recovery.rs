@@ -34,7 +34,7 @@ impl Agent {
     pub(super) fn review_urgency(&mut self, now: Instant) {
         let is_waiting =
             !self.stranded.is_empty() || !self.repairs.is_empty() || self.requests.is_any_urgent();
-        let is_patient = self.control.is_member() && self.peers.len() >= MANY_PEERS;
+        let is_patient = self.control.is_member() && self.peers.len() >= MANY_PEERS + self.lost.len();
 
         let urgency = if is_waiting && !is_patient {
             Urgency::Urgent

@@ -40,6 +40,8 @@ pub(crate) struct Context<'a> {
     pub(crate) is_observed: [bool; 2],
     /// The server is there, and has several relays to choose from.
     pub(crate) has_choice: bool,
+    /// Whether a connection is waiting for this path.
+    pub(crate) is_awaited: bool,
 }
 
 impl Context<'_> {

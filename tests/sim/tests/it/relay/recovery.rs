@@ -237,6 +237,76 @@ fn data_flows_again_soon_after_a_frozen_node_continues() {
     assert!(late.is_empty(), "{} are late:\n{}", late.len(), late.join("\n"));
 }
 
+#[test]
+fn a_direct_path_recovers_from_an_interruption_while_the_server_is_down() {
+    let mut late = Vec::new();
+    let mut direct_cases = 0;
+
+    for seed in 0..crate::seed_count(400) {
+        let mut rng = SeededRng::new(seed);
+        let nats = [rng.pick(&Nat::ALL), rng.pick(&Nat::ALL)];
+        let node = rng.pick(&[0, 1]);
+        let is_frozen = rng.pick(&[false, true]);
+        // The NATs keep their mappings for this long.
+        let length = Duration::from_millis(1_000 + rng.below(24_000));
+        let event = if is_frozen { "frozen" } else { "unplugged" };
+        let case = format!("seed {seed}: {nats:?}, node {node} is {event} for {length:?}");
+
+        let mut world = nearly_equal_world(seed, Duration::from_millis(2), nats);
+        pause(&mut world, 5);
+        connect(&mut world);
+        keep_talking(&mut world, 20, &case);
+        if kinds(&world) != [Some(PathKind::Direct); 2] {
+            continue;
+        }
+        direct_cases += 1;
+
+        world.kill_server();
+        keep_talking(&mut world, rng.below(5), &case);
+        if is_frozen {
+            freeze_while_busy(&mut world, node, length);
+            world.thaw(node, rng.pick(&[false, true]));
+        } else {
+            world.unplug(node, true);
+            assert_eq!(time_to_echo(&mut world, length), None, "{case}");
+            world.unplug(node, false);
+        }
+
+        let mut timeline = Timeline::default();
+        if watch_echo(&mut world, RECOVERY_LIMIT, |world| timeline.note(world)).is_none() {
+            late.push(format!("{case}\n{}", timeline.lines.join("\n")));
+        }
+        finish(&world);
+    }
+
+    assert!(direct_cases > 0);
+    assert!(late.is_empty(), "{} are late:\n{}", late.len(), late.join("\n"));
+}
+
+#[test]
+fn a_lost_path_is_only_checked_while_a_connection_waits() {
+    let mut world = equal_world([Nat::PortRestricted; 2]);
+    pause(&mut world, 5);
+    connect(&mut world);
+    keep_talking(&mut world, 5, "before the outage");
+
+    world.kill_server();
+    world.unplug(0, true);
+    assert_eq!(time_to_echo(&mut world, Duration::from_secs(15)), None);
+
+    let checks_in_30_s = |world: &mut World| {
+        let before = world.nodes[1].agent.counters().checks_sent;
+        pause(world, 30);
+        world.nodes[1].agent.counters().checks_sent - before
+    };
+    assert_eq!(checks_in_30_s(&mut world), 10);
+
+    let peer = world.nodes[0].id;
+    world.input(1, Input::Stranded { peer, is_stranded: false });
+    assert_eq!(checks_in_30_s(&mut world), 0);
+    assert_eq!(world.nodes[1].agent.peer_name(&peer), None);
+}
+
 /// Freezes a node, while its peer keeps sending and reports the silence as the SDK does.
 fn freeze_while_busy(world: &mut World, frozen: usize, length: Duration) {
     let end = world.now() + length;
