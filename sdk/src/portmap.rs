@@ -6,10 +6,10 @@
 //! the node has a public address. All three protocols are tried concurrently, but only one is used
 //! to create the mapping.
 //!
-//! The mapping is renewed halfway through its lifetime and is checked once a minute, so that it is
-//! recreated if the router loses it. The mapping is deleted when the node leaves, when the cluster
-//! becomes PRIVATE, or when the machine switches to a different router. If the router is
-//! unreachable at that point, the mapping is left to expire.
+//! The mapping is renewed halfway through its lifetime. It is checked once a minute and after each
+//! outage, so that it is recreated if the router loses it. The mapping is deleted when the node
+//! leaves, when the cluster becomes PRIVATE, or when the machine switches to a different router. If
+//! the router is unreachable at that point, the mapping is left to expire.
 //!
 //! The router's response is not trusted blindly. The server first checks that the mapped IP address
 //! matches the one the node is connecting from. It then sends a test packet (a *dial-back*) through
@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thiserror::Error;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::network::egress::{Blocked, Egress};
@@ -50,6 +50,8 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// How often the router is asked whether it still has the mapping. This is also the longest delay
 /// between attempts with a router that has made a mapping before, because it may be restarting.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The minimum time between two checks, however many announcements or suspicions arrive.
+const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest delay for a router that has never made one: somebody may switch port mapping on. An attempt takes two kilobytes.
 const MAX_RARE_RETRY_DELAY: Duration = Duration::from_secs(30 * 60);
 /// How long a request for a mapping may take, by each protocol.
@@ -70,6 +72,7 @@ struct WantedMapping {
 pub(crate) struct PortMap {
     wish: watch::Sender<Option<WantedMapping>>,
     mapped: mpsc::Receiver<Option<SocketAddr>>,
+    suspicion: Arc<Notify>,
 }
 
 impl PortMap {
@@ -82,8 +85,15 @@ impl PortMap {
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (wish, wishes) = watch::channel(None);
         let (reports, mapped) = mpsc::channel(1);
-        let task = Task { port, lease, egress, wishes, reports };
-        (Self { wish, mapped }, task.run())
+        let suspicion = Arc::new(Notify::new());
+
+        let task = Task { port, lease, egress, wishes, reports, suspicion: Arc::clone(&suspicion) };
+        (Self { wish, mapped, suspicion }, task.run())
+    }
+
+    /// Checks the mapping immediately, because the router may have restarted.
+    pub(crate) fn suspect_restart(&self) {
+        self.suspicion.notify_one();
     }
 
     /// Sets whether a mapping is wanted. Called again when the machine's router may have changed.
@@ -155,11 +165,34 @@ impl Lease {
         (lifetime / 2).clamp(RENEWAL_INTERVAL_RANGE.0, RENEWAL_INTERVAL_RANGE.1)
     }
 
-    /// Waits until the router has lost its mappings.
-    async fn lost(&mut self) {
+    /// Waits until the router has lost the mapping. This method is cancel safe.
+    async fn lost(&mut self, suspicion: &Notify) {
+        loop {
+            // A suspicion or an announcement only triggers the check early. The response decides.
+            tokio::select! {
+                () = sleep(CHECK_INTERVAL) => {}
+                () = suspicion.notified() => {}
+                () = self.announced() => {}
+            }
+
+            // A silent router may be restarting. Its next response will show that.
+            let is_lost = match self {
+                Self::Pmp(lease) => lease.is_lost().await,
+                Self::Upnp(lease) => timeout(REQUEST_TIMEOUT, lease.is_lost()).await == Ok(true),
+            };
+            if is_lost {
+                return;
+            }
+
+            sleep(MIN_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Waits until the router announces a restart, which UPnP never does.
+    async fn announced(&self) {
         match self {
-            Self::Pmp(lease) => lease.lost().await,
-            Self::Upnp(lease) => lease.lost().await,
+            Self::Pmp(lease) => lease.announced().await,
+            Self::Upnp(_) => std::future::pending().await,
         }
     }
 
@@ -217,6 +250,8 @@ struct Task {
     egress: Arc<Egress>,
     wishes: watch::Receiver<Option<WantedMapping>>,
     reports: mpsc::Sender<Option<SocketAddr>>,
+    /// Notified when the router may have restarted.
+    suspicion: Arc<Notify>,
 }
 
 impl Task {
@@ -273,7 +308,7 @@ impl Task {
                     return changed.is_ok();
                 }
                 () = sleep(renewal) => {}
-                () = lease.lost() => tracing::debug!(%addr, "router lost its port mappings"),
+                () = lease.lost(&self.suspicion) => tracing::debug!(%addr, "router lost its port mappings"),
             }
             let renewed = lease.renew().await;
             if renewed.is_err() || lease.addr() != addr {
@@ -365,7 +400,8 @@ mod tests {
             let host = lease.host();
             let (wish, wishes) = watch::channel(None);
             let (reports, mut mapped) = mpsc::channel(1);
-            let mut task = Task { port: 4_000, lease: LEASE, egress, wishes, reports };
+            let mut task =
+                Task { port: 4_000, lease: LEASE, egress, wishes, reports, suspicion: Arc::default() };
             let keeping = tokio::spawn(async move { task.keep(Lease::Pmp(lease)).await });
             assert_eq!(mapped.recv().await, Some(Some("20.0.0.1:4001".parse().unwrap())));
             router.restart(host).await;

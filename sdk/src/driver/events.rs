@@ -58,7 +58,11 @@ impl Driver {
     /// Applies the parts of an event that concern the driver.
     fn apply(&mut self, event: &mut AgentEvent) {
         match event {
-            AgentEvent::Joined { .. } => {
+            AgentEvent::Joined { again, .. } => {
+                if *again {
+                    self.port_mapping.suspect_restart();
+                }
+
                 // A new leader resumes the node without a new certificate.
                 self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
                 self.parts.connections.set_pass_rejected(false);

@@ -43,6 +43,9 @@ impl Driver {
                 Output::Path { peer, path } => {
                     self.set_path(peer, path);
                     let is_stranded = path.is_none() && !self.parts.shared.unused(&peer);
+                    if is_stranded {
+                        self.port_mapping.suspect_restart();
+                    }
                     self.feed(Input::Stranded { peer, is_stranded });
                 }
                 Output::Hear { peer, pair } => {

@@ -42,6 +42,13 @@ impl PortMapping {
         }
     }
 
+    /// Checks the mapping after an outage, which a restart of the router may have caused.
+    pub(super) fn suspect_restart(&self) {
+        if let Some(task) = &self.task {
+            task.suspect_restart();
+        }
+    }
+
     /// Starts over with the current port. Returns `false` if the node is shutting down.
     pub(super) fn restart(&mut self, parts: &Parts, tasks: &Tasks) -> bool {
         let Some(task) = &mut self.task else { return false };

@@ -21,6 +21,9 @@ impl PortMap {
     #[allow(clippy::unused_self, reason = "mirrors the real implementation")]
     pub(crate) fn recheck_gateway(&self) {}
 
+    #[allow(clippy::unused_self, reason = "mirrors the real implementation")]
+    pub(crate) fn suspect_restart(&self) {}
+
     pub(crate) async fn changed(&mut self) -> Option<SocketAddr> {
         std::future::pending().await
     }

@@ -18,7 +18,7 @@ use thiserror::Error;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::CHECK_INTERVAL;
+use super::MIN_CHECK_INTERVAL;
 use super::messages::{
     self, Epoch, HELLO, Header, MAP, MAX_LEN, Mapped, Nonce, Protocol, UNSUPPORTED_VERSION,
 };
@@ -36,8 +36,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(1_750);
 /// How long a router that has answered by NAT-PMP may take to answer by PCP. If it knows both, it answers to both at
 /// once.
 const PCP_TIMEOUT: Duration = Duration::from_millis(100);
-/// The minimum time between two checks, however many announcements arrive.
-const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why there is no mapping.
 #[derive(Debug, Error)]
@@ -223,19 +221,8 @@ impl Lease {
         self.request(0).await.map(|_| ())
     }
 
-    /// Waits until the router has lost its mappings or has another address. Cancelling loses nothing.
-    pub(super) async fn lost(&mut self) {
-        loop {
-            // An announcement only triggers the check early; the router's response decides.
-            let _ = timeout(CHECK_INTERVAL, self.announced()).await;
-            if self.is_lost().await {
-                return;
-            }
-            sleep(MIN_CHECK_INTERVAL).await;
-        }
-    }
-
-    async fn is_lost(&mut self) -> bool {
+    /// Returns whether the router has lost its mappings or has another address.
+    pub(super) async fn is_lost(&mut self) -> bool {
         // A silent router may be restarting. The epoch in its next response will show that.
         let Some(hello) = self.client.hello(&[self.protocol]).await else { return false };
         let has_ended = self.epoch.has_ended(self.protocol, hello.epoch);
@@ -244,7 +231,7 @@ impl Lease {
     }
 
     /// Waits for a multicast announcement from the router.
-    async fn announced(&self) {
+    pub(super) async fn announced(&self) {
         let Some(socket) = &self.announcements else { return pending().await };
         loop {
             match socket.recv_from(&mut [0; MAX_LEN]).await {

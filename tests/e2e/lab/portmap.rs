@@ -153,6 +153,25 @@ fn leases_are_renewed() {
     }
 }
 
+/// The periodic check would only notice the loss after a minute.
+#[test]
+fn a_lost_mapping_is_restored_after_an_outage() {
+    let Some(mut lab) = lab_or_skip("a_lost_mapping_is_restored_after_an_outage") else { return };
+    let Some((host, router)) = home(&mut lab, NatKind::UpnpRouter) else { return };
+    let data = tempfile::tempdir().expect("a directory");
+    let mut server = Server::on_the_internet(&lab, data.path(), &[]);
+    let node =
+        Node::start(host.command(meetpoint()), &server.url(), "alice", Some(&server.join_token()), &[]);
+    until_mapped(&node);
+
+    let flush = ["flush", "chain", "inet", "miniupnpd", "prerouting_miniupnpd"];
+    assert!(router.command("nft").args(flush).status().expect("nft runs").success());
+    server.process.kill().expect("it dies");
+    let _server = Server::on_the_internet(&lab, data.path(), &[]);
+
+    poll(STEP_TIMEOUT, POLL_INTERVAL, || mappings(&router).pop().ok_or_else(|| "no mapping".to_owned()));
+}
+
 /// Returns both values, if both are present.
 fn all<T>(of: [Option<T>; 2]) -> Option<[T; 2]> {
     let [first, second] = of;

@@ -3,10 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
-
 use super::{Router, UpnpError, external};
-use crate::portmap::{CHECK_INTERVAL, REQUEST_TIMEOUT};
 
 /// The mapping's description, which the router shows its owner.
 const DESCRIPTION: &str = "meetpoint";
@@ -84,20 +81,8 @@ impl Lease {
         self.add().await
     }
 
-    /// Waits until the router has lost the mapping or has another address. UPnP does not announce a
-    /// restart to its clients, so this polls.
-    pub(in crate::portmap) async fn lost(&self) {
-        loop {
-            sleep(CHECK_INTERVAL).await;
-
-            // A silent router may be restarting. Its next response will show that.
-            if timeout(REQUEST_TIMEOUT, self.is_lost()).await == Ok(true) {
-                return;
-            }
-        }
-    }
-
-    pub(super) async fn is_lost(&self) -> bool {
+    /// Returns whether the router has lost the mapping or has another address.
+    pub(in crate::portmap) async fn is_lost(&self) -> bool {
         // Some routers cannot look up a mapping, and reject the request with another error.
         if matches!(self.call("GetSpecificPortMappingEntry").await, Err(UpnpError::Refused(NO_SUCH_ENTRY))) {
             return true;
