@@ -110,9 +110,6 @@ pub(crate) fn owner(app: &App, host: &Host) -> Owner {
         Host::Dns(name) => name == "localhost",
     };
 
-    if is_configured || is_local || seeds.iter().any(|seed| !sites.is_remote(seed)) {
-        Owner::Server
-    } else {
-        Owner::Unknown
-    }
+    // Any other seed is the operator's word. Verifying it may require a node to join through it.
+    if is_configured || is_local || !seeds.is_empty() { Owner::Server } else { Owner::Unknown }
 }

@@ -12,6 +12,7 @@ use super::Home;
 fn a_server_never_confirms_the_host_of_a_remote_seed() {
     let Some(mut lab) = lab_or_skip("a_server_never_confirms_the_host_of_a_remote_seed") else { return };
     let rented = lab.node(NatKind::Open).expect("a host");
+    let proxy = lab.node(NatKind::Open).expect("a host");
     let home = Home::start(lab.server(), &["--public", "20.0.0.1"]);
     let _seed = home.add_seed("cloud", &rented);
 
@@ -27,6 +28,11 @@ fn a_server_never_confirms_the_host_of_a_remote_seed() {
     };
     assert_eq!(result(&home.host), "proven");
     assert_eq!(result(&rented), "seed");
+
+    // No node can verify a proxy by joining through it before the server has confirmed it.
+    assert_eq!(result(&proxy), "unknown_host");
+    home.run(&format!("seeds put proxy@{}:443", proxy.public_addr()));
+    assert_eq!(result(&proxy), "proven");
 
     home.run("seeds delete cloud");
     assert_eq!(result(&rented), "unknown_host");
