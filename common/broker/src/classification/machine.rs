@@ -127,7 +127,8 @@ impl Broker {
             Trigger::AdmitRelayedChanged => {
                 // A node that must prove its reachability is never admitted as a relayed node.
                 let may_relay = state.discovery().is_some_and(|discovery| !discovery.must_prove);
-                if may_relay && (state.is_relayed() || state.is_on_probation()) {
+                let lacks_udp = state.found().is_some_and(|found| found.class == NetworkClass::Unreachable);
+                if may_relay && (lacks_udp || state.is_relayed() || state.is_on_probation()) {
                     state.stop_discovery();
                     self.reevaluate(now, conn, ProbationStart::Now);
                 }
@@ -395,7 +396,16 @@ impl Broker {
     /// Updates the class of a member without UDP, which depends on whether there is a relay.
     pub(crate) fn review_class_without_udp(&mut self, now: Instant, conn: ConnId) {
         if self.class_without_udp(conn).is_some() {
-            self.classify(now, conn, Trigger::UdpChanged);
+            return self.classify(now, conn, Trigger::UdpChanged);
+        }
+
+        // A member that has never had UDP is not classified again while it is on probation.
+        let current = Found::without_udp(self.has_relay(conn));
+        let is_outdated = |found: Found| found.class == current.class && found.relayed != current.relayed;
+        if self.presence(conn).is_some_and(|presence| {
+            !presence.is_page() && presence.classification.found().is_some_and(is_outdated)
+        }) {
+            self.assign_class(conn, current, UDP_LOST_ROW);
         }
     }
 

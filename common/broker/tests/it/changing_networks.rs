@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use meetpoint_broker::{ConnId, Input, RelayAccess, Seeds};
+use meetpoint_broker::{ClusterConfig, ConnId, Input, RelayAccess, Seeds};
 use meetpoint_proto::wire::{ClientMessage, Hello, ServerMessage};
 use meetpoint_proto::{Code, EffectiveNetwork, Filtering, Mapping, NatBehavior, NetworkClass, NodeId};
 
@@ -15,6 +15,14 @@ const ROUTINE: Duration = Duration::from_secs(125);
 
 fn class(rig: &Rig, conn: ConnId) -> NetworkClass {
     rig.class(conn).unwrap().0
+}
+
+fn is_relayed(rig: &Rig, conn: ConnId) -> bool {
+    let reports = rig.sent(conn).filter_map(|message| match message {
+        ServerMessage::Classified { relayed, .. } => Some(*relayed),
+        _ => None,
+    });
+    reports.last().unwrap()
 }
 
 /// Joins a node that has the public address 20.0.0.11, and waits for its first dial-back.
@@ -93,13 +101,34 @@ fn a_member_without_udp_counts_as_relayed_while_the_cluster_has_a_relay() {
     for member_relay in [true, false] {
         let seeds = Box::new(Seeds { member_relay, ..Seeds::default() });
         rig.feed(Input::Seeds { cluster: "default".parse().unwrap(), seeds });
-
-        let relayed = rig.sent(conn).filter_map(|message| match message {
-            ServerMessage::Classified { relayed, .. } => Some(*relayed),
-            _ => None,
-        });
-        assert_eq!(relayed.last(), Some(member_relay));
+        assert_eq!(is_relayed(&rig, conn), member_relay);
     }
+}
+
+#[test]
+fn a_member_that_never_had_udp_stops_counting_as_relayed_with_the_relay() {
+    let set_relay = |rig: &mut Rig, is_enabled| {
+        let seeds = Box::new(Seeds { member_relay: is_enabled, ..Seeds::default() });
+        rig.feed(Input::Seeds { cluster: "default".parse().unwrap(), seeds });
+        rig.feed(Input::Cluster(ClusterConfig {
+            admit_relayed: is_enabled,
+            ..config(EffectiveNetwork::Public)
+        }));
+    };
+    let mut rig = Rig::new(EffectiveNetwork::Public);
+    rig.feed(Input::Relay(RelayAccess::default()));
+    set_relay(&mut rig, true);
+    let conn = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
+    rig.live(11 * SECOND);
+
+    for is_enabled in [false, true, false] {
+        set_relay(&mut rig, is_enabled);
+        assert_eq!(is_relayed(&rig, conn), is_enabled);
+        rig.live(20 * SECOND);
+    }
+
+    rig.live(41 * SECOND);
+    assert_eq!(rig.refusal(conn), Some(Code::Unreachable));
 }
 
 #[test]
