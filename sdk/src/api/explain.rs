@@ -48,7 +48,7 @@ pub(super) fn explain_failure(shared: &Shared, word: &str, refusal: Refusal) -> 
     }
 
     let hint = if let Some(error) = shared.server_problem() {
-        format!("neither the peer nor the server responded, so this node's own network may be down: {error}")
+        format!("the peer could not be reached, and this node is disconnected from its server: {error}")
     } else if shared.has_relay() {
         // The relay has failed too, which the two NATs do not explain.
         return refusal;
