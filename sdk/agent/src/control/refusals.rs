@@ -9,7 +9,7 @@
 use meetpoint_proto::rules::Found;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, EffectiveNetwork};
-use web_time::Instant;
+use web_time::{Duration, Instant};
 
 use super::{Control, Step, passes};
 use crate::api::{Ended, Event};
@@ -55,6 +55,10 @@ const SERVER_REFUSALS: &[Code] = &[Code::NotHome, Code::UnknownCluster, Code::Pr
 /// reaches the cluster through another server address.
 const ADDRESS_REFUSALS: &[Code] = &[Code::LoopbackInPublicCluster, Code::PublicNodeInPrivateCluster];
 
+/// How long a member that was offline during an upgrade has to pass its first check. This matches
+/// the probation that the server grants to the members that were online.
+const MISSED_PROBATION: Duration = Duration::from_secs(60);
+
 impl Control {
     /// Disconnects from a server that has violated the protocol or failed to authenticate. The node
     /// itself is not at fault, so it tries again.
@@ -96,7 +100,7 @@ impl Control {
         if !is_check(refusal.code) {
             return self.handle_disconnect(env, now, Some(refusal));
         }
-        if self.has_passed(refusal.code) {
+        if self.has_passed(refusal.code) || self.is_owed_probation(now, refusal.code) {
             return self.retry_check(env, now, refusal);
         }
 
@@ -121,6 +125,13 @@ impl Control {
     fn has_passed(&self, code: Code) -> bool {
         let is_public_check = code.is_network_check() && code != Code::PublicNodeInPrivateCluster;
         if is_public_check { self.has_passed_public } else { self.was_member }
+    }
+
+    /// Returns whether a member that has missed the upgrade may still wait for UDP.
+    fn is_owed_probation(&self, now: Instant, code: Code) -> bool {
+        code == Code::Unreachable
+            && self.has_rejoined_public
+            && self.failing_since.is_none_or(|since| now < since + MISSED_PROBATION)
     }
 
     /// Reports what a failed check reveals, and tries again after the usual backoff.

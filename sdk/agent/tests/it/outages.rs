@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use meetpoint_agent::{BackoffConfig, Config, Ended, Event, Input, Output, Socket};
 use meetpoint_proto::wire::{PeerInfo, Refusal, ServerMessage};
-use meetpoint_proto::{Code, Evidence, NetworkClass, NodeId};
+use meetpoint_proto::{Code, EffectiveNetwork, Evidence, NetworkClass, NodeId};
 
 use crate::rig::{MS, Rig, config};
 
@@ -47,6 +47,26 @@ fn only_a_first_check_of_the_network_is_final() {
             assert_eq!(reject(&mut rig, code).is_err(), probation, "{code}");
         }
     }
+}
+
+#[test]
+fn a_member_that_missed_the_upgrade_has_a_minute_to_pass_its_first_check() {
+    let mut rig = Rig::new(1);
+    rig.join_with(|welcome| welcome.effective = EffectiveNetwork::Private);
+    rig.input(Input::ControlClosed);
+    rig.advance(SECOND);
+    rig.join();
+
+    let mut waited = Duration::ZERO;
+    while let Ok(delay) = reject(&mut rig, Code::Unreachable) {
+        assert!(waited < 60 * SECOND, "the node still retries after {waited:?}");
+
+        rig.advance(delay);
+        rig.join();
+        rig.advance(6 * SECOND);
+        waited += delay + 6 * SECOND;
+    }
+    assert!(waited >= 60 * SECOND, "the node has ended after {waited:?}");
 }
 
 #[test]
