@@ -94,6 +94,7 @@ use crate::relay::fleet::Fleet;
 use crate::service::broker_channel::BrokerHandle;
 use crate::store::{Change, Store};
 use crate::telemetry::events::Hub;
+use crate::types::seed_host::Judged;
 use crate::util::clock::UnixMs;
 use crate::util::random;
 use publisher::Publisher;
@@ -124,6 +125,7 @@ pub(crate) struct Service {
     /// The TLS key that has most recently delegated to the seed key.
     delegated_key: parking_lot::Mutex<Option<Fingerprint>>,
     has_invited_seed: AtomicBool,
+    flag_seeds: Vec<Judged>,
     act_budgets: node_acts::Budgets,
     recent_decisions: Arc<parking_lot::Mutex<node_acts::RecentDecisions>>,
     events: Hub,
@@ -149,6 +151,8 @@ pub(crate) struct ServiceContext {
     pub(crate) open_join: bool,
     /// The origins that the default cluster allows in addition to its stored ones.
     pub(crate) configured_origins: Vec<OriginPattern>,
+    /// The seeds that the server's flags list.
+    pub(crate) flag_seeds: Vec<Judged>,
     /// An empty list with the settings for static users, from [`relay_keys::no_users`].
     pub(crate) relay_users: Users,
     /// How long an allocation can be refreshed after its credentials have expired.
@@ -223,6 +227,7 @@ impl Service {
             leftover_tokens: parking_lot::Mutex::default(),
             delegated_key: parking_lot::Mutex::default(),
             has_invited_seed: AtomicBool::new(false),
+            flag_seeds: context.flag_seeds,
             act_budgets: node_acts::Budgets::default(),
             recent_decisions: Arc::default(),
             events,

@@ -63,6 +63,7 @@ pub(crate) async fn rig() -> Rig {
         stun: Vec::new(),
         open_join: true,
         configured_origins: Vec::new(),
+        flag_seeds: Vec::new(),
         relay_users: meetpoint_turn::Users::default(),
         credential_grace: Duration::ZERO,
     };

@@ -142,7 +142,7 @@ impl Server {
         let cluster = establish(&config, &store, started, &decision).await?;
         note_start(&store, started, &config, &decision, cluster.effective).await?;
         let (handle, requests) = broker_channel::channel();
-        let context = service_context(&config, &sockets, &data, &handle, &raft_group);
+        let context = service_context(&config, &decision, &sockets, &data, &handle, &raft_group);
         let service = open_service(&config, &store, context, &tasks.core).await?;
 
         let seed_identity = seed_identity(&config, &sockets, &decision.verdict, &data)?;

@@ -14,7 +14,7 @@ use meetpoint_proto::{
     ClusterName, ClusterNetwork, EffectiveNetwork, PublicKey, SeedName, SeedOrigin, Signature,
 };
 use serde_json::json;
-use tracing::{error, warn};
+use tracing::{error, info, warn};
 
 use super::audit::{Action, Actor, record};
 use super::seeds::{apply, base_row, effective, registered_name};
@@ -199,14 +199,21 @@ async fn give_seeds(
     let mut returned = seeds::take_deleted(tx, cluster.id).await?;
     returned.retain(|name| is_given(&given, name));
     drop_former(tx, cluster, &given).await?;
+
+    let name = &cluster.name;
     let applied = apply(tx, cluster.id, cluster.kind, now, |seeds| {
         for mut judged in given {
             judged.seed.name = registered_name(seeds, &judged.seed.name);
             let before = seeds.remove(&judged.seed.name);
             let mut seed = base_row(judged.seed, before.as_ref(), now);
+            if let Some(before) = before.as_ref().filter(|before| before.addr != seed.addr) {
+                warn!(cluster = %name, from = %before.addr, to = %seed.addr, "a flag has changed a seed's address");
+            }
+
             // A seed that was public stays public even if its name does not resolve now.
             seed.is_public |= judged.is_public;
-            seed.origin = SeedOrigin::Flag;
+            // A seed that was registered in another way must outlast the flag.
+            seed.origin = before.map_or(SeedOrigin::Flag, |before| before.origin);
             seed.approved = true;
             seed.declared = judged.declared;
             seeds.insert(seed.addr.name.clone(), seed);
@@ -224,12 +231,18 @@ async fn drop_former(tx: &mut Tx, cluster: &ClusterRow, given: &[Judged]) -> Res
     for old in seeds::all(&mut **tx, cluster.id).await? {
         if old.origin == SeedOrigin::Flag && !is_given(given, &old.addr.name) {
             seeds::delete(tx, cluster.id, &old.addr.name).await?;
+            info!(cluster = %cluster.name, seed = %old.addr, "removed a seed that the flags no longer list");
         }
     }
     Ok(())
 }
 
 impl Service {
+    /// Returns whether a flag lists this seed, which may also have been registered through the API.
+    pub(crate) fn is_flag_seed(&self, seed: &SeedRow) -> bool {
+        seed.origin == SeedOrigin::Flag || is_given(&self.flag_seeds, &seed.addr.name)
+    }
+
     /// Makes this server the home of another cluster, which starts with the seeds of the flags. Also returns whether the cluster is
     /// new.
     pub(crate) async fn add_cluster(
@@ -242,7 +255,7 @@ impl Service {
         let (actor, key, wanted) = (*actor, random::bytes()?, name.clone());
         // The new cluster is reached at the same addresses.
         let mut of_flags = self.cluster(DEFAULT_CLUSTER)?.seeds.clone();
-        of_flags.retain(|seed| seed.origin == SeedOrigin::Flag);
+        of_flags.retain(|seed| self.is_flag_seed(seed));
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
                 let known = clusters::all(&mut **tx).await?;
@@ -255,7 +268,11 @@ impl Service {
                 let new = register(tx, now, &wanted, kind, &key).await?;
                 let given = apply(tx, new.id, kind, now, |seeds| {
                     // The relay is enabled for each cluster separately.
-                    let copies = of_flags.into_iter().map(|seed| SeedRow { relay: false, ..seed });
+                    let copies = of_flags.into_iter().map(|seed| SeedRow {
+                        relay: false,
+                        origin: SeedOrigin::Flag,
+                        ..seed
+                    });
                     seeds.extend(copies.map(|seed| (seed.addr.name.clone(), seed)));
                     Ok(())
                 });

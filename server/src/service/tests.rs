@@ -58,6 +58,7 @@ pub(crate) async fn open(store: Store, data: Arc<DataDir>, broker: Option<Broker
         stun: Vec::new(),
         open_join: false,
         configured_origins: Vec::new(),
+        flag_seeds: Vec::new(),
         relay_users: Users::default(),
         credential_grace: Duration::ZERO,
     };

@@ -12,6 +12,7 @@ use meetpoint_proto::{Code, JoinToken};
 use meetpoint_server::{SeedTiming, ServeConfig, Server};
 use meetpoint_test_support::address::free_address;
 use meetpoint_test_support::binary::STEP_TIMEOUT;
+use meetpoint_test_support::port::free_port;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -386,4 +387,28 @@ async fn a_server_registers_itself_as_its_flags_say() {
     let lone = ["--register-with", "127.0.0.1:1", "--seed-token", token.reveal()];
     let error = Server::bind(config(dirs[1].path(), &lone)).await.err().unwrap();
     assert!(error.exit_code() == 2 && error.to_string().contains("--register-with"), "{error}");
+}
+
+#[tokio::test]
+async fn a_registered_seed_outlasts_a_flag_of_the_same_name() {
+    let (server, dir) = Running::fresh(&[]).await;
+    let admin = server.admin_token();
+    let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
+    put(&server, "main", place(address)).await;
+    server.stop().await.unwrap();
+
+    let origin = async |server: &Running, cluster: &str| {
+        let request = get(&format!("/v1/clusters/{cluster}/seeds/main")).bearer(&admin);
+        request.send(server.info.http).await.json()["origin"].clone()
+    };
+
+    // A new cluster still gets the seeds of the flags.
+    let flags = ["--http", &address.to_string(), "--seed", &format!("main@{address}")];
+    let server = Running::start(config(dir.path(), &flags)).await.unwrap();
+    call(Method::POST, "/v1/clusters").json(&json!({ "name": "fleet" })).bearer(&admin).send(address).await;
+    assert_eq!(origin(&server, "fleet").await, "flag");
+    server.stop().await.unwrap();
+
+    let server = Running::start(config(dir.path(), &[])).await.unwrap();
+    assert_eq!(origin(&server, "default").await, "operator");
 }

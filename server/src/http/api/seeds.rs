@@ -22,7 +22,7 @@ use axum::response::{IntoResponse, Response};
 use meetpoint_proto::id::TokenId;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::vouch::Registration;
-use meetpoint_proto::{NetworkType, PublicKey, SeedAddr, SeedName, SeedOrigin, Signature, number};
+use meetpoint_proto::{NetworkType, PublicKey, SeedAddr, SeedName, Signature, number};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -242,7 +242,7 @@ impl SeedView {
 
 impl SeedChanged {
     fn new(app: &App, cluster: &str, row: SeedRow, effect: SeedEffect, dry_run: bool) -> Self {
-        let warning = (row.origin == SeedOrigin::Flag).then_some(FLAG_SEED_WARNING);
+        let warning = app.service.is_flag_seed(&row).then_some(FLAG_SEED_WARNING);
         Self { seed: SeedView::new(app, cluster, row), warning, dry_run, effect }
     }
 }

@@ -162,6 +162,7 @@ pub(super) async fn establish(
 /// The settings and the parts of the server that the service needs.
 pub(super) fn service_context(
     config: &ServeConfig,
+    decision: &NetworkDecision,
     sockets: &Sockets,
     data: &Arc<DataDir>,
     broker: &BrokerHandle,
@@ -173,6 +174,7 @@ pub(super) fn service_context(
         stun: sockets.listen_addrs.stun_servers(sockets.external()),
         open_join: config.open_join,
         configured_origins: config.allowed_origins.clone(),
+        flag_seeds: decision.verdict.seeds.clone(),
         foreign_kind: config.foreign_network_type,
         relay_users: relay_keys::no_users(config),
         credential_grace: config.stun_limits.relay.credential_grace,
