@@ -476,6 +476,10 @@ impl Broker {
                 self.end_probation(conn);
                 self.assign_class(conn, found, row);
             }
+            // A member that could not be woken has not taken the test, so it may join again.
+            (_, Err(_)) if self.presence(conn).is_some_and(|presence| presence.liveness.is_dormant()) => {
+                self.close(now, conn, Refusal::new(Code::TooSlow));
+            }
             (_, Err(code)) => self.refuse(now, conn, self.discovery_error(conn, code)),
         }
     }

@@ -214,3 +214,17 @@ fn members_on_private_networks_share_their_addresses_whatever_their_uplinks() {
         assert!(candidates.iter().any(|candidate| candidate.addr == addr(expected)), "{candidates:?}");
     }
 }
+
+#[test]
+fn a_dormant_member_that_sleeps_through_its_probation_is_not_rejected() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    let conn = rig.join(1, "10.0.0.2:5000", "10.0.0.2");
+    rig.say(conn, ClientMessage::Dormant { is_dormant: true });
+
+    rig.feed(Input::Cluster(config(EffectiveNetwork::Public)));
+    rig.pass(59 * SECOND);
+    assert!(!rig.closed(conn));
+
+    rig.pass(2 * SECOND);
+    assert_eq!(rig.refusal(conn), Some(Code::TooSlow));
+}
