@@ -191,8 +191,8 @@ pub(crate) struct Control {
     was_member: bool,
     /// Whether the node has ever satisfied the admission rules of an effectively PUBLIC cluster.
     has_passed_public: bool,
-    /// Whether the node has rejoined an effectively PUBLIC cluster, which offers no probation.
-    has_rejoined_public: bool,
+    /// Whether the node has rejoined an upgraded cluster. The server then grants no probation.
+    may_have_missed_upgrade: bool,
     /// When the node began to fail the admission rules. A node without UDP still gets a short
     /// session from each attempt.
     failing_since: Option<Instant>,
@@ -229,7 +229,7 @@ impl Control {
             pinned_key,
             was_member: false,
             has_passed_public: false,
-            has_rejoined_public: false,
+            may_have_missed_upgrade: false,
             failing_since: None,
             is_moving: false,
             servers,
@@ -617,7 +617,9 @@ impl Control {
         };
 
         membership.is_rejoin = self.was_member;
-        self.has_rejoined_public = self.was_member && membership.effective == EffectiveNetwork::Public;
+        self.may_have_missed_upgrade = self.was_member
+            && membership.kind == ClusterNetwork::Dynamic
+            && membership.effective == EffectiveNetwork::Public;
         self.was_member = true;
         self.is_moving = false;
         self.pinned_key = Some(membership.cluster_key);

@@ -130,7 +130,7 @@ impl Control {
     /// Returns whether a member that has missed the upgrade may still wait for UDP.
     fn is_owed_probation(&self, now: Instant, code: Code) -> bool {
         code == Code::Unreachable
-            && self.has_rejoined_public
+            && self.may_have_missed_upgrade
             && self.failing_since.is_none_or(|since| now < since + MISSED_PROBATION)
     }
 
