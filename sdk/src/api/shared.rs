@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use meetpoint_proto::access::Permit;
 use meetpoint_proto::explain::{BlackHole, RateLimited};
-use meetpoint_proto::name::is_same_name;
+use meetpoint_proto::name::{is_same_name, means_node};
 use meetpoint_proto::{
     ClusterNetwork, EffectiveNetwork, MembershipCertificate, NatBehavior, NodeId, SortedMap,
 };
@@ -553,6 +553,15 @@ impl Shared {
     /// Returns the path to a peer, including a lost path that has not been removed yet.
     pub(crate) fn last_path(&self, peer: &NodeId) -> Option<watch::Receiver<PathInfo>> {
         self.state.lock().paths.get(peer).map(|known| known.path.subscribe())
+    }
+
+    /// Returns the peer with this name or ID, if connections are waiting for a new path to it.
+    pub(super) fn find_lost(&self, name_or_id: &str) -> Option<NodeId> {
+        let state = self.state.lock();
+        let mut lost =
+            state.paths.iter().filter(|(_, known)| !known.is_open && known.path.receiver_count() > 0);
+
+        lost.find(|(id, known)| means_node(name_or_id, id, &known.identity.name)).map(|(id, _)| *id)
     }
 
     /// Returns the name of a peer that has a path.

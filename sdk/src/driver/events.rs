@@ -66,6 +66,7 @@ impl Driver {
                 // A new leader resumes the node without a new certificate.
                 self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
                 self.parts.connections.set_pass_rejected(false);
+                self.parts.failures.note_join();
                 self.set_failure(None);
                 self.learn_servers();
                 let server = self.parts.servers.get(self.link.server()).cloned();

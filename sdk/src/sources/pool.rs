@@ -331,11 +331,13 @@ pub(crate) struct ConnectFailures {
     servers: Vec<(String, Option<ConnectFailure>)>,
     /// Sources may tell of more servers.
     may_grow: bool,
+    has_joined: bool,
 }
 
 impl ConnectFailures {
     pub(crate) fn new(servers: &[Server], may_grow: bool) -> Self {
-        Self { servers: servers.iter().map(|server| (server.label.clone(), None)).collect(), may_grow }
+        let servers = servers.iter().map(|server| (server.label.clone(), None)).collect();
+        Self { servers, may_grow, has_joined: false }
     }
 
     /// A new server, which may have the number of a former one.
@@ -355,6 +357,14 @@ impl ConnectFailures {
     pub(crate) fn set(&mut self, server: usize, failure: Option<ConnectFailure>) {
         if let Some((_, newest)) = self.servers.get_mut(server) {
             *newest = failure;
+        }
+    }
+
+    /// Forgets the failures of all servers, because they say nothing about the next outage.
+    pub(crate) fn note_join(&mut self) {
+        self.has_joined = true;
+        for (_, failure) in &mut self.servers {
+            *failure = None;
         }
     }
 
@@ -404,7 +414,9 @@ impl ConnectFailures {
 impl fmt::Display for ConnectFailures {
     /// Lists each server's label with its failure.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, (label, failure)) in self.servers.iter().enumerate() {
+        let listed = self.servers.iter().filter(|(_, failure)| failure.is_some() || !self.has_joined);
+
+        for (at, (label, failure)) in listed.enumerate() {
             f.write_str(if at > 0 { "; " } else { "" })?;
             match failure {
                 Some(failure) => write!(f, "{label}: {failure}")?,
@@ -418,6 +430,19 @@ impl fmt::Display for ConnectFailures {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_outage_does_not_repeat_the_failures_of_an_earlier_one() {
+        let mut failures = ConnectFailures::new(&[], false);
+        for (server, label) in ["a", "b"].into_iter().enumerate() {
+            failures.add(server, label.to_owned());
+            failures.set(server, Some(ConnectFailure::Broke));
+        }
+
+        failures.note_join();
+        failures.set(1, Some(ConnectFailure::Broke));
+        assert_eq!(failures.to_string(), "b: connection lost");
+    }
 
     fn event(source: &str, change: SeedChange) -> SourceEvent {
         SourceEvent { source: source.to_owned(), change }

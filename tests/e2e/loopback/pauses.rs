@@ -32,6 +32,7 @@ fn a_lost_path_is_restored_while_the_server_is_down() {
     poll(STEP_TIMEOUT, POLL_INTERVAL, || {
         if to_bob.has_path() { Err("the path is still open".to_owned()) } else { Ok(()) }
     });
+    assert!(alice.explain("bob").contains("their path is lost"), "{}", alice.explain("bob"));
 
     let mut received = [0; 4];
     bobs_runtime.block_on(soon("the response", async {
