@@ -559,6 +559,13 @@ impl History {
             return;
         }
 
+        // A member that may have missed an upgrade retries its first check for a minute.
+        let is_upgraded =
+            self.kind == ClusterNetwork::Dynamic && self.world.effective() == EffectiveNetwork::Public;
+        if is_upgraded && subject.has_joined {
+            subject.passed_public = subject.passed_public.max(Passed::Perhaps);
+        }
+
         let source = subject.source;
         subject.joined = now;
         let is_revoked = subject.token != self.token && self.flaw != Flaw::TokensLast;
