@@ -210,6 +210,8 @@ impl Sites {
             None => Vec::new(),
         };
 
+        let private_ipv4 = machine.uplinks.iter().copied().find(|ip| ip.is_ipv4() && !addr::is_public(*ip));
+
         let listed =
             cluster.seeds.iter().filter(|seed| seed.approved).map(|seed| seed.addr.clone()).collect();
 
@@ -217,7 +219,7 @@ impl Sites {
         let has_relay = self.has_server_relay() || linked.iter().any(|seed| !seed.site.relay.ips.is_empty());
         let member_relay = cluster.enables_relay() && !has_relay;
 
-        Seeds { listed, own, linked, unverified, lans, member_relay }
+        Seeds { listed, own, linked, unverified, lans, private_ipv4, member_relay }
     }
 
     /// Returns whether this server or one of its replicas runs a TURN relay.

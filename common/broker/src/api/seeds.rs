@@ -23,6 +23,8 @@ pub struct Seeds {
     pub unverified: Vec<IpAddr>,
     /// The private networks that reach the internet by this server's public IPv4 address.
     pub lans: Vec<RangeInclusive<Ipv4Addr>>,
+    /// This server's IPv4 address on its private network, if it is behind a NAT.
+    pub private_ipv4: Option<IpAddr>,
     /// All members use the member relay while the cluster is public. It must have no other relay.
     pub member_relay: bool,
 }

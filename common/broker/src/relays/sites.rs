@@ -13,7 +13,7 @@ use std::time::Instant;
 use meetpoint_proto::wire::{
     MAX_OTHER_SITES, RelayState, ServerMessage, StunAccess, StunServer, TAKES_RELAY_CHOICE, relay_key,
 };
-use meetpoint_proto::{ClusterName, EffectiveNetwork, addr};
+use meetpoint_proto::{AddressClass, ClusterName, EffectiveNetwork, addr};
 
 use super::member_relay::member_relay_access;
 use crate::Broker;
@@ -108,8 +108,10 @@ impl Broker {
         linked.sort_by_key(|seed| seed.state != RelayState::Open);
         let seed_sites = linked.iter().map(|seed| seed_access(seed, &credential));
 
+        let private =
+            self.private_listener(conn, cluster).map(|stun| access(vec![stun], &no_relay, &credential));
         let mut others: Vec<StunAccess> =
-            own.chain(seed_sites).chain(unverified).take(MAX_OTHER_SITES).collect();
+            own.chain(seed_sites).chain(unverified).chain(private).take(MAX_OTHER_SITES).collect();
 
         // If no listener has a public address, the node falls back to sending STUN requests to the
         // host it opened its control connection to. For a node on the internet, that host may be a
@@ -131,6 +133,20 @@ impl Broker {
             access.stream_nonce = credential.stream_nonce;
         }
         Some(access)
+    }
+
+    /// Returns this server's private IPv4 listener, for a neighbor that has connected over IPv6.
+    /// Without hairpinning, the neighbor could not otherwise be observed over IPv4.
+    fn private_listener(&self, conn: ConnId, cluster: &Cluster) -> Option<StunServer> {
+        let source = self.conns.get(&conn)?.source.ip();
+        let is_neighbor = source.is_ipv6() && addr::classify(source) == AddressClass::Private;
+        if !is_neighbor || self.site(conn).is_some() {
+            return None;
+        }
+
+        let listener = cluster.config.stun.iter().find(|listener| listener.primary.is_ipv4())?;
+        let primary = SocketAddr::new(cluster.seeds.private_ipv4?, listener.primary.port());
+        Some(StunServer { primary, alternate: None, ..*listener })
     }
 
     /// Returns the relays that a member may use.

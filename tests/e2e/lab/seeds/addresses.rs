@@ -112,6 +112,28 @@ fn the_servers_own_address_works_as_a_seed_without_hairpinning() {
 }
 
 #[test]
+fn a_neighbour_that_joins_over_ipv6_is_upgraded_without_hairpinning() {
+    let Some(mut lab) = lab_or_skip("a_neighbour_that_joins_over_ipv6_is_upgraded") else { return };
+    let (home, mut router) = Home::in_office(&mut lab, &[]);
+    let desk = lab.host_behind(&mut router).expect("a host");
+    let laptop = lab.node(NatKind::PortRestricted).expect("a host");
+    forward_ports(&lab, &router, &home.host);
+
+    for (host, ip) in [(&home.host, "fd00:1::1"), (&desk, "fd00:1::2")] {
+        shell(
+            host,
+            &format!("sysctl -qw net.ipv6.conf.wan.disable_ipv6=0; ip addr add {ip}/64 dev wan nodad"),
+        );
+    }
+    let mut desk = home.node(&desk, "[fd00:1::1]", "desk", &["--echo"]);
+    desk.event("classified");
+
+    home.run(&format!("seeds put main@{}:8080", router.addr()));
+    connects(&mut home.node(&laptop, router.addr(), "laptop", &["--connect", "desk"]), "direct");
+    is_seen_at(&mut desk, router.addr());
+}
+
+#[test]
 fn status_warns_if_the_relay_of_a_public_cluster_has_a_private_address() {
     let Some(mut lab) = lab_or_skip("status_warns_if_the_relay_has_a_private_address") else { return };
 
