@@ -210,6 +210,8 @@ pub struct Evidence<'a> {
     pub attempts: &'a [Attempt],
     /// Their current path.
     pub path: Option<CurrentPath<'a>>,
+    /// Whether they have a connection that is waiting for a new path.
+    pub is_path_lost: bool,
 }
 
 impl Evidence<'_> {
@@ -371,7 +373,7 @@ fn place(party: &Party<'_>) -> String {
 /// The text, one sentence without a full stop.
 #[must_use]
 pub fn sentence(evidence: &Evidence<'_>) -> String {
-    let Evidence { parties: [a, b], attempts, path } = evidence;
+    let Evidence { parties: [a, b], attempts, path, is_path_lost } = evidence;
     let mut text = format!("{}; {}; ", side(a), side(b));
     let failed = evidence.failures();
     // Writing to a string can't fail.
@@ -388,6 +390,9 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
             });
             let after = met.map_or_else(String::new, |met| format!(", established in {met} ms"));
             write!(text, "they are connected over a {kind} path (RTT {rtt_ms} ms{after})")
+        }
+        (None, _) if *is_path_lost => {
+            write!(text, "their path is lost, and a connection is waiting for a new one")
         }
         (None, None) => write!(text, "they have not tried to connect recently"),
         (None, Some(Attempt { ago_ms, outcome })) => match outcome {
@@ -514,7 +519,7 @@ mod tests {
     fn check_sentences(cases: &[Case<'_>]) {
         for (own, bob, attempts, path, expect) in cases {
             let alice = party("alice", *own);
-            let evidence = Evidence { parties: [alice, *bob], attempts, path: *path };
+            let evidence = Evidence { parties: [alice, *bob], attempts, path: *path, is_path_lost: false };
             let expect = format!("alice is behind {}; {expect}", nat(*own));
             assert_eq!(sentence(&evidence), expect);
         }
@@ -622,8 +627,12 @@ mod tests {
         let bob = Party { class: Some(NetworkClass::Private), ..party("bob", untranslated) };
         let attempts = [Outcome::Pending, Outcome::Relayed].map(|outcome| Attempt { ago_ms: 10, outcome });
 
-        let text =
-            sentence(&Evidence { parties: [party("alice", CONE), bob], attempts: &attempts, path: None });
+        let text = sentence(&Evidence {
+            parties: [party("alice", CONE), bob],
+            attempts: &attempts,
+            path: None,
+            is_path_lost: false,
+        });
 
         let expected = "bob reaches the server without a NAT; they connected through the relay and are \
                         looking for a direct path";

@@ -98,8 +98,8 @@ fn with_evidence<T>(
     };
 
     let found = shared.find_online(word);
-    let id =
-        found.as_ref().map(|peer| peer.id).or_else(|| word.parse().ok()).or_else(|| shared.find_lost(word));
+    let connected = shared.find_connected(word);
+    let id = found.as_ref().map(|peer| peer.id).or_else(|| word.parse().ok()).or(connected);
     let sighting = id.and_then(|id| shared.sighting(&id)).unwrap_or_default();
     let peer = Party {
         name: found.as_ref().map_or(word, |peer| &peer.name),
@@ -125,14 +125,13 @@ fn with_evidence<T>(
         detour: carrier.as_deref().zip(detour.map(|detour| millis(detour.instead_of))),
     });
 
-    describe(&Evidence { parties: [own, peer], attempts: &attempts, path }, id)
+    let is_path_lost = path.is_none() && connected.is_some() && connected == id;
+    describe(&Evidence { parties: [own, peer], attempts: &attempts, path, is_path_lost }, id)
 }
 
 /// Returns the text for [`Node::explain`](crate::Node::explain).
 pub(crate) fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
     let (text, id) = with_evidence(name, shared, word, now, |evidence, id| (sentence(evidence), id));
-    let loss =
-        shared.find_lost(word).map(|_| "their path is lost, and a connection is waiting for a new one");
     let black_hole = id.and_then(|id| shared.black_hole(&id)).map(|drops| drops.explanation().to_owned());
     let rate_limited = id.and_then(|id| shared.rate_limited(&id)).and_then(|report| *report.borrow());
     let rate_limited = rate_limited.and_then(|report| report.explanation(now));
@@ -140,7 +139,7 @@ pub(crate) fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> 
         .is_over_relay_quota()
         .then(|| format!("the owner of {name} has used up the daily relay quota"));
 
-    let parts = [Some(text), loss.map(str::to_owned), black_hole, rate_limited, quota].into_iter().flatten();
+    let parts = [Some(text), black_hole, rate_limited, quota].into_iter().flatten();
     parts.chain(obstacles(name, shared)).collect::<Vec<String>>().join("; ")
 }
 

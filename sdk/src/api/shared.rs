@@ -555,13 +555,12 @@ impl Shared {
         self.state.lock().paths.get(peer).map(|known| known.path.subscribe())
     }
 
-    /// Returns the peer with this name or ID, if connections are waiting for a new path to it.
-    pub(super) fn find_lost(&self, name_or_id: &str) -> Option<NodeId> {
+    /// Returns the peer with this name or ID if a connection uses its path, which may be lost.
+    pub(super) fn find_connected(&self, name_or_id: &str) -> Option<NodeId> {
         let state = self.state.lock();
-        let mut lost =
-            state.paths.iter().filter(|(_, known)| !known.is_open && known.path.receiver_count() > 0);
+        let mut used = state.paths.iter().filter(|(_, known)| known.path.receiver_count() > 0);
 
-        lost.find(|(id, known)| means_node(name_or_id, id, &known.identity.name)).map(|(id, _)| *id)
+        used.find(|(id, known)| means_node(name_or_id, id, &known.identity.name)).map(|(id, _)| *id)
     }
 
     /// Returns the name of a peer that has a path.

@@ -222,7 +222,7 @@ pub fn report(bytes: &[u8]) {
     };
     let parties = [party(0, "alice"), party(1, "bob")];
     assert_eq!(prospect(&parties[0], &parties[1]), prospect(&parties[1], &parties[0]), "{parties:?}");
-    let text = sentence(&Evidence { parties, attempts: &attempts, path });
+    let text = sentence(&Evidence { parties, attempts: &attempts, path, is_path_lost: false });
     assert!(text.starts_with("alice ") && text.contains("; bob "), "{text}");
     assert!(text.len() <= MAX_SENTENCE_LEN && !text.contains(char::is_control), "{text}");
 }

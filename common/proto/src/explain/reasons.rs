@@ -180,10 +180,12 @@ mod tests {
         ];
         for (a, b, needs_failure, expected) in cases {
             for parties in [[a, b], [b, a]] {
-                let after_failure = reason(&Evidence { parties, attempts: &[FAILED], path: None }).unwrap();
+                let after_failure =
+                    reason(&Evidence { parties, attempts: &[FAILED], path: None, is_path_lost: false })
+                        .unwrap();
                 assert!(after_failure.contains(expected), "{expected}: {after_failure}");
 
-                let before = reason(&Evidence { parties, attempts: &[], path: None });
+                let before = reason(&Evidence { parties, attempts: &[], path: None, is_path_lost: false });
                 assert_eq!(before, (!needs_failure).then_some(after_failure));
             }
         }

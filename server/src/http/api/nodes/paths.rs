@@ -260,7 +260,8 @@ impl PairView {
             polls: known.present[at].as_ref().is_some_and(|presence| presence.polls),
             page: known.present[at].as_ref().is_some_and(|presence| presence.is_page),
         };
-        let evidence = Evidence { parties: [party(0), party(1)], attempts: &attempts, path: None };
+        let evidence =
+            Evidence { parties: [party(0), party(1)], attempts: &attempts, path: None, is_path_lost: false };
         let mut text = explain::sentence(&evidence);
         if let Some(black_hole) = known.black_hole {
             text = format!("{text}; but {}", black_hole.explanation());
