@@ -32,11 +32,10 @@ impl FailedLogin {
     /// A single failure. `username` is the unchecked value from the request.
     #[must_use]
     pub fn new(fault: LoginFault, username: &[u8]) -> Self {
-        let printable = |byte: &u8| {
-            let is_plain = byte.is_ascii_alphanumeric() || b"._-+@:/".contains(byte);
-            if is_plain { char::from(*byte) } else { '?' }
-        };
-        Self { fault, username: username.iter().take(MAX_USERNAME_LEN).map(printable).collect(), count: 1 }
+        // Log filters such as that of fail2ban must not find fields or quotes in the name.
+        let printable = |c: char| if c.is_alphanumeric() || "._-+@:/ ".contains(c) { c } else { '?' };
+        let username = crate::refusals::chars_of(username, MAX_USERNAME_LEN).map(printable).collect();
+        Self { fault, username, count: 1 }
     }
 }
 

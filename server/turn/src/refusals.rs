@@ -8,6 +8,8 @@ use std::time::Instant;
 
 use meetpoint_proto::explain::RelayLimit;
 
+use meetpoint_proto::shown::is_unprintable;
+
 use crate::auth::LoginFault;
 use crate::credentials::SecretId;
 use crate::relay::Quota;
@@ -190,7 +192,13 @@ impl RefusedClient {
 }
 
 fn printable(user: &[u8]) -> impl Iterator<Item = char> {
-    user.iter().take(MAX_USER_LEN).map(|byte| if byte.is_ascii_graphic() { char::from(*byte) } else { '?' })
+    chars_of(user, MAX_USER_LEN).map(|c| if is_unprintable(c) { '?' } else { c })
+}
+
+/// Decodes the first `max_bytes` of an unchecked username, with `?` for each invalid sequence.
+pub(crate) fn chars_of(user: &[u8], max_bytes: usize) -> impl Iterator<Item = char> {
+    let chunks = user.get(..max_bytes).unwrap_or(user).utf8_chunks();
+    chunks.flat_map(|chunk| chunk.valid().chars().chain((!chunk.invalid().is_empty()).then_some('?')))
 }
 
 impl From<RelayLimit> for RefusalReason {
