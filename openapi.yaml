@@ -4,23 +4,21 @@ info:
   description: |
     ## Start here
 
-    1. **Authenticate.** Click **Authorize** and paste the contents of the `admin-token` file from the server's data directory. If you use Docker, print the token with:
+    1. **[Authorize](#authorize)** with the contents of the `admin-token` file in the server's data directory. With Docker, print it using:
 
        `docker cp meetpoint:/data/meetpoint-data/admin-token - | tar -xOf -`
 
-    2. **Register a seed.** Under **seeds**, open `PUT /v1/clusters/{cluster}/seeds/{name}`, click **Try it out**, set `host` to this server's public address, and click **Execute**. With `"relay": true`, the server also relays between nodes that have no direct path.
+    2. **[List the nodes](#/nodes/list_nodes)** of the cluster `default`. Without a public seed, their `reachability` is `private_only`.
 
-    3. **Create relay credentials.** Under **relay**, `POST /v1/relay/credentials` returns the `iceServers` for a WebRTC client. If a call fails, `GET /v1/relay/refusals` shows what the relay has rejected.
+    3. **[Register a seed](#/seeds/put_seed)** with this server's public address as `host`. With `"relay": true`, the server also relays between nodes that have no direct path.
 
-    4. **List the nodes.** Under **nodes**, `GET /v1/clusters/{cluster}/nodes` shows how each node can be reached.
+    4. **[List the nodes again](#/nodes/list_nodes)**. They have upgraded, and each one has a `public_address`.
 
-    5. **Diagnose a connection.** Under **nodes**, `GET /v1/clusters/{cluster}/paths/{a}/{b}` explains why two nodes can or cannot connect directly.
+    5. **[Explain a path](#/nodes/explain_path)** to see why two nodes can or cannot connect directly.
 
-    The initial cluster is named `default`. The [dashboard](../) shows the same information in real time.
+    The [dashboard](../) shows the same information in real time.
 
-    Errors are returned as problem details (RFC 9457) with a stable `code` and a `hint`. Lists are paginated: to get the next page, set the `after` parameter to the `next` value of the previous response. Timestamps are in milliseconds since the Unix epoch.
-
-    Requests are rate limited. The `RateLimit-Policy` header reports your quota, and the `RateLimit` header reports how many requests remain. If you exceed the quota, the server responds with status 429 and a `Retry-After` header.
+    Errors are problem details (RFC 9457) with a stable `code` and a `hint`. To get the next page of a list, set `after` to the `next` value of the response. Timestamps are in milliseconds since the Unix epoch. Requests are rate limited, as reported by the `RateLimit-Policy` and `RateLimit` headers. A response with status 429 includes `Retry-After`.
   license:
     name: MIT OR Apache-2.0
     identifier: MIT OR Apache-2.0
@@ -81,7 +79,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_block-or-unknown_node'
         '408':
@@ -139,7 +137,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -204,7 +202,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_block-or-unknown_node'
         '408':
@@ -263,7 +261,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -351,7 +349,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -408,7 +406,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -472,7 +470,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -556,7 +554,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -601,7 +599,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -663,7 +661,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -717,7 +715,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -836,7 +834,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -958,7 +956,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_node'
         '408':
@@ -1012,7 +1010,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -1070,7 +1068,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -1123,7 +1121,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           description: Not Found
           content:
@@ -1296,7 +1294,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -1347,7 +1345,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -1405,7 +1403,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -1487,7 +1485,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -1577,7 +1575,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -1620,7 +1618,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -1702,7 +1700,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -1802,7 +1800,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -1960,7 +1958,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_block-or-unknown_cluster-or-unknown_node'
         '408':
@@ -2025,7 +2023,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -2097,7 +2095,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_block-or-unknown_cluster-or-unknown_node'
         '408':
@@ -2163,7 +2161,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -2255,7 +2253,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -2324,7 +2322,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_token'
         '408':
@@ -2392,7 +2390,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -2413,6 +2411,75 @@ paths:
       - scoped:
         - read
   /v1/clusters/{cluster}/issuers/{name}:
+    get:
+      tags:
+      - access
+      summary: Get an issuer
+      operationId: get_issuer
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: name
+        in: path
+        description: The issuer name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: app
+      responses:
+        '200':
+          description: The issuer
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/IssuerView'
+              example:
+                audience: meetpoint:default
+                issuer: app
+                jwks_error: null
+                jwks_url: null
+                keys:
+                - algorithm: EdDSA
+                  kid: null
+                name: app
+                name_claim: name
+                node_claim: node
+                oidc_url: null
+                owner_claim: sub
+                owner_prefix: ''
+                room_syntax: auto
+                rooms_claim: rooms
+                tags_claim: tags
+                warnings: []
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/admin_network-or-forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_issuer'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
     put:
       tags:
       - access
@@ -2421,6 +2488,7 @@ paths:
         Nodes that have already joined stay connected until their passes (JWTs) expire. To rotate a key,
         configure both the old and the new key until all passes signed with the old key have expired.
         Omitted settings return to their defaults, and `warnings` lists those that changed as a result.
+        If you send back the response of `GET`, the issuer keeps its configured keys.
       operationId: put_issuer
       parameters:
       - name: cluster
@@ -2479,7 +2547,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -2547,18 +2615,9 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
-          description: Not Found
-          content:
-            application/problem+json:
-              schema:
-                $ref: '#/components/schemas/Problem'
-              examples:
-                unknown_cluster:
-                  $ref: '#/components/examples/unknown_cluster'
-                unknown_issuer:
-                  $ref: '#/components/examples/unknown_issuer'
+          $ref: '#/components/responses/unknown_cluster-or-unknown_issuer'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -2637,7 +2696,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -2739,7 +2798,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -2816,7 +2875,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_token'
         '408':
@@ -2870,7 +2929,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_token'
         '408':
@@ -2931,7 +2990,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_token'
         '408':
@@ -3004,7 +3063,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -3054,7 +3113,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           description: Not Found
           content:
@@ -3131,7 +3190,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -3154,6 +3213,64 @@ paths:
       - scoped:
         - nodes
   /v1/clusters/{cluster}/lockouts/{owner}:
+    get:
+      tags:
+      - access
+      summary: Get a user's lockout
+      operationId: get_lockout
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: owner
+        in: path
+        description: The user, up to 255 bytes of UTF-8. Encode `/` as `%2F`.
+        required: true
+        schema:
+          type: string
+          maxLength: 255
+          minLength: 1
+          pattern: ^[^\x00-\x1f\x7f-\x9f]+$
+        example: user-42
+      responses:
+        '200':
+          description: The lockout
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LockoutView'
+              example:
+                owner: user-42
+                since_unix_ms: 1795321568536
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/admin_network-or-forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_lockout'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - nodes
     put:
       tags:
       - access
@@ -3186,7 +3303,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -3239,18 +3356,9 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
-          description: Not Found
-          content:
-            application/problem+json:
-              schema:
-                $ref: '#/components/schemas/Problem'
-              examples:
-                unknown_cluster:
-                  $ref: '#/components/examples/unknown_cluster'
-                unknown_lockout:
-                  $ref: '#/components/examples/unknown_lockout'
+          $ref: '#/components/responses/unknown_cluster-or-unknown_lockout'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -3415,7 +3523,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -3495,7 +3603,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_log'
         '408':
@@ -3592,7 +3700,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -3648,7 +3756,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_log'
         '408':
@@ -3743,7 +3851,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_log'
         '408':
@@ -3820,7 +3928,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -3900,7 +4008,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_log'
         '408':
@@ -3960,7 +4068,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_group-or-unknown_log'
         '408':
@@ -4049,7 +4157,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_group-or-unknown_log'
         '408':
@@ -4120,7 +4228,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log'
         '408':
@@ -4194,7 +4302,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log'
         '408':
@@ -4284,7 +4392,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_group-or-unknown_log'
         '408':
@@ -4354,7 +4462,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log'
         '408':
@@ -4427,7 +4535,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log'
         '408':
@@ -4515,7 +4623,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -4592,7 +4700,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -4643,7 +4751,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -4740,7 +4848,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -4801,7 +4909,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -4934,7 +5042,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -4996,7 +5104,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5101,7 +5209,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -5155,7 +5263,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -5270,7 +5378,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -5309,6 +5417,65 @@ paths:
       - scoped:
         - nodes
   /v1/clusters/{cluster}/nodes/{id}/attributes:
+    get:
+      tags:
+      - nodes
+      summary: Get a node's owner and tags
+      operationId: get_node_attributes
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: id
+        in: path
+        description: The node ID
+        required: true
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{51}[aq]$
+        example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+      responses:
+        '200':
+          description: The node's owner and tags
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/NodeAttributes'
+              example:
+                owner: user-42
+                tags:
+                - db
+        '400':
+          $ref: '#/components/responses/bad_node_id'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/admin_network-or-forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_node'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - nodes
     put:
       tags:
       - nodes
@@ -5406,7 +5573,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden-or-locked_out'
+          $ref: '#/components/responses/admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -5466,7 +5633,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -5531,7 +5698,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -5605,7 +5772,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5688,7 +5855,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -5785,7 +5952,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -5874,7 +6041,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -5944,7 +6111,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -6006,7 +6173,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-bad_signature-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-bad_signature-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -6089,7 +6256,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -6142,7 +6309,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_pending'
         '408':
@@ -6196,7 +6363,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_pending'
         '408':
@@ -6260,7 +6427,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -6308,7 +6475,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           description: Not Found
           content:
@@ -6379,7 +6546,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -6400,6 +6567,63 @@ paths:
       - scoped:
         - read
   /v1/clusters/{cluster}/publishers/{publisher}:
+    get:
+      tags:
+      - publishing
+      summary: Get the permission of a node or join token to publish
+      operationId: get_publisher
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: publisher
+        in: path
+        description: A node name or ID, or `token:` followed by the ID of a join token
+        required: true
+        schema:
+          type: string
+        example: alice
+      responses:
+        '200':
+          description: The grant
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/PublisherView'
+              example:
+                addresses:
+                - photos
+                max_addresses: 10
+                max_connections: 4096
+                name: alice
+                publisher: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/admin_network-or-forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_node-or-unknown_publisher-or-unknown_token'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
     put:
       tags:
       - publishing
@@ -6456,7 +6680,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           description: Not Found
           content:
@@ -6521,22 +6745,9 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
-          description: Not Found
-          content:
-            application/problem+json:
-              schema:
-                $ref: '#/components/schemas/Problem'
-              examples:
-                unknown_cluster:
-                  $ref: '#/components/examples/unknown_cluster'
-                unknown_node:
-                  $ref: '#/components/examples/unknown_node'
-                unknown_publisher:
-                  $ref: '#/components/examples/unknown_publisher'
-                unknown_token:
-                  $ref: '#/components/examples/unknown_token'
+          $ref: '#/components/responses/unknown_cluster-or-unknown_node-or-unknown_publisher-or-unknown_token'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -6613,7 +6824,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -6682,7 +6893,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -6806,7 +7017,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           description: Not Found
           content:
@@ -6886,7 +7097,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -6965,7 +7176,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -7045,7 +7256,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -7142,7 +7353,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -7208,7 +7419,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/no_rules-or-unknown_cluster'
         '408':
@@ -7312,7 +7523,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -7359,7 +7570,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/no_rules-or-unknown_cluster'
         '408':
@@ -7433,7 +7644,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -7482,7 +7693,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -7543,7 +7754,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -7611,7 +7822,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           description: Not Found
           content:
@@ -7686,7 +7897,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -7713,6 +7924,9 @@ paths:
       - seeds
       summary: Register the calling server as a seed
       description: |-
+        Only servers call this operation. To add a seed yourself, use
+        `PUT /v1/clusters/{cluster}/seeds/{name}`.
+
         No admin token is required, because the request is signed with the server's seed key and a join
         token. The cluster does not rely on the new seed until an operator approves it.
       operationId: register_seed
@@ -7893,7 +8107,7 @@ paths:
               schema:
                 $ref: '#/components/schemas/CreatedSeedInvitation'
               example:
-                docker: docker run --detach --name meetpoint-seed --restart unless-stopped --network host --read-only --cap-drop ALL --security-opt no-new-privileges --volume meetpoint-seed:/data meetpoint seed mpi1r4hprq2iswmqliiptqtychuyrilajarwpdxxrskodh4fld2jv2yq
+                docker: docker run --detach --name meetpoint-seed --restart unless-stopped --network host --log-driver json-file --log-opt max-size=10m --log-opt max-file=5 --read-only --cap-drop ALL --security-opt no-new-privileges --volume meetpoint-seed:/data meetpoint seed mpi1r4hprq2iswmqliiptqtychuyrilajarwpdxxrskodh4fld2jv2yq
                 expires_unix_ms: 1795407968536
                 id: r4hprq2iswmqk
                 install: null
@@ -7904,7 +8118,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -7995,7 +8209,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_seed'
         '408':
@@ -8139,7 +8353,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -8255,7 +8469,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_seed'
         '408':
@@ -8364,7 +8578,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_seed'
         '408':
@@ -8403,6 +8617,89 @@ paths:
       - scoped:
         - seeds
   /v1/clusters/{cluster}/seeds/{name}/drain:
+    get:
+      tags:
+      - seeds
+      summary: Get a seed if it is being drained
+      operationId: get_seed_drain
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: name
+        in: path
+        description: The seed's name
+        required: true
+        schema:
+          type: string
+        example: seed1
+      responses:
+        '200':
+          description: The draining seed
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/SeedView'
+              example:
+                allocations: 212
+                approved: true
+                capacity: 5000
+                created_unix_ms: 1794934148047
+                draining: false
+                hint: null
+                host: rendezvous.example.org
+                name: seed1
+                network_type: PUBLIC
+                origin: operator
+                port: 8080
+                public: true
+                public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
+                reason: null
+                region: eu
+                relay: false
+                state: open
+                status: up
+                verified_unix_ms: 1795321538536
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/admin_network-or-forbidden'
+        '404':
+          description: Not Found
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                not_set:
+                  $ref: '#/components/examples/not_set'
+                unknown_cluster:
+                  $ref: '#/components/examples/unknown_cluster'
+                unknown_seed:
+                  $ref: '#/components/examples/unknown_seed'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
+      - scoped:
+        - seeds
     put:
       tags:
       - seeds
@@ -8457,7 +8754,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_seed'
         '408':
@@ -8537,7 +8834,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_seed'
         '408':
@@ -8614,7 +8911,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -8752,7 +9049,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/access_denied-or-forbidden-or-locked_out'
+          $ref: '#/components/responses/access_denied-or-admin_network-or-forbidden-or-locked_out'
         '404':
           $ref: '#/components/responses/unknown_cluster-or-unknown_node'
         '408':
@@ -8957,7 +9254,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '413':
@@ -9083,7 +9380,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '406':
@@ -9134,7 +9431,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -9190,7 +9487,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -9237,7 +9534,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -9274,7 +9571,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -9332,7 +9629,7 @@ paths:
         '401':
           $ref: '#/components/responses/bad_pass-or-unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden-or-locked_out'
+          $ref: '#/components/responses/admin_network-or-forbidden-or-locked_out'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -9394,7 +9691,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -9450,7 +9747,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -9467,6 +9764,57 @@ paths:
       - scoped:
         - read
   /v1/relay/quotas/{user}:
+    get:
+      tags:
+      - relay
+      summary: Get a user's daily relay quota
+      description: Use `*` as the user to get the default quota.
+      operationId: get_relay_quota
+      parameters:
+      - name: user
+        in: path
+        description: |-
+          The user's name, percent-encoded. For credentials obtained with a pass (JWT), the user is
+          `CLUSTER/OWNER`.
+        required: true
+        schema:
+          type: string
+          maxLength: 508
+          minLength: 1
+        example: alice
+      responses:
+        '200':
+          description: The quota
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RelayQuotaView'
+              example:
+                bytes_per_day: 5000000000
+                user: '*'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/admin_network-or-forbidden'
+        '404':
+          $ref: '#/components/responses/not_set'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
     put:
       tags:
       - relay
@@ -9504,7 +9852,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -9554,7 +9902,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '422':
@@ -9610,7 +9958,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -9627,13 +9975,63 @@ paths:
       - scoped:
         - read
   /v1/relay/revocations/{user}:
+    get:
+      tags:
+      - relay
+      summary: Get the revocation of a user's relay credentials
+      operationId: get_relay_revocation
+      parameters:
+      - name: user
+        in: path
+        description: |-
+          The user's name, percent-encoded. For credentials obtained with a pass (JWT), the user is
+          `CLUSTER/OWNER`.
+        required: true
+        schema:
+          type: string
+          maxLength: 508
+          minLength: 1
+        example: alice
+      responses:
+        '200':
+          description: The revocation
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RelayRevocationView'
+              example:
+                revoked_unix_ms: 1795321568536
+                user: alice
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/admin_network-or-forbidden'
+        '404':
+          $ref: '#/components/responses/not_set'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
     put:
       tags:
       - relay
       summary: Revoke a user's time-limited relay credentials
       description: |-
         Allocations created with these credentials are deleted on all servers. Credentials that the
-        server issues after the revocation are not affected.
+        server issues after the revocation are not affected, unless you repeat the request.
       operationId: revoke_relay_credentials
       parameters:
       - name: user
@@ -9653,7 +10051,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -9698,7 +10096,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '422':
@@ -9740,7 +10138,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -9794,7 +10192,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -9855,7 +10253,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           description: Not Found
           content:
@@ -9954,7 +10352,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -9993,7 +10391,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           description: Not Found
           content:
@@ -10090,7 +10488,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -10140,7 +10538,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -10197,7 +10595,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -10216,13 +10614,61 @@ paths:
       - scoped:
         - read
   /v1/relay/users/{name}:
+    get:
+      tags:
+      - relay
+      summary: Get a static relay user
+      operationId: get_relay_user
+      parameters:
+      - name: name
+        in: path
+        description: The user's name
+        required: true
+        schema:
+          type: string
+        example: alice
+      responses:
+        '200':
+          description: The user, without the password
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/UserView'
+              example:
+                changed_unix_ms: 1795321568536
+                created_unix_ms: 1794934148047
+                name: alice
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/admin_network-or-forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_relay_user'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/relay_off'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+      - scoped:
+        - read
     put:
       tags:
       - relay
       summary: Create a static relay user or change its password
       description: |-
         The credentials remain valid until the user is removed. The server stores only keys derived from
-        the password, but these keys are sufficient to authenticate as the user.
+        the password, but these keys are sufficient to authenticate as the user. If you send back the
+        response of `GET`, which contains no password, the user keeps the current one.
       operationId: put_relay_user
       parameters:
       - name: name
@@ -10271,7 +10717,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -10327,16 +10773,9 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
-          description: Not Found
-          content:
-            application/problem+json:
-              schema:
-                $ref: '#/components/schemas/Problem'
-              examples:
-                unknown_relay_user:
-                  $ref: '#/components/examples/unknown_relay_user'
+          $ref: '#/components/responses/unknown_relay_user'
         '408':
           $ref: '#/components/responses/timeout'
         '409':
@@ -10381,7 +10820,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '422':
@@ -10437,7 +10876,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -10493,7 +10932,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_cluster'
         '408':
@@ -10556,7 +10995,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           description: Not Found
           content:
@@ -10670,7 +11109,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -10712,7 +11151,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_server'
         '408':
@@ -10763,7 +11202,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '404':
           $ref: '#/components/responses/unknown_server'
         '408':
@@ -10815,7 +11254,7 @@ paths:
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
-          $ref: '#/components/responses/forbidden'
+          $ref: '#/components/responses/admin_network-or-forbidden'
         '408':
           $ref: '#/components/responses/timeout'
         '429':
@@ -13150,6 +13589,9 @@ components:
           additionalProperties: {}
           propertyNames:
             type: string
+        jwks_error:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
         jwks_url:
           type:
           - string
@@ -13158,6 +13600,12 @@ components:
             The HTTPS URL of a JWK Set. The server fetches it immediately, every five minutes, and when
             a pass is signed with an unknown key. If the first request fails, the issuer is still saved,
             and the response contains `jwks_error`.
+        keys:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
+        name:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
         name_claim:
           type:
           - string
@@ -13215,6 +13663,9 @@ components:
           - 'null'
           description: The claim that lists the node's tags, or an empty string for none. Defaults to `tags`.
           maxLength: 255
+        warnings:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
       additionalProperties: false
       not:
         not:
@@ -13271,6 +13722,12 @@ components:
             4096.
           maximum: 16384
           minimum: 1
+        name:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
+        publisher:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
       additionalProperties: false
     NewRelayQuota:
       type: object
@@ -13284,6 +13741,9 @@ components:
           description: The maximum number of payload bytes per UTC day, counting both directions.
           maximum: 1000000000000000
           minimum: 1
+        user:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
       additionalProperties: false
     NewScopedToken:
       type: object
@@ -13473,7 +13933,7 @@ components:
       additionalProperties: false
     NodeAttributes:
       type: object
-      description: The owner and tags to assign to a node. Omitted fields are cleared.
+      description: The owner and tags of a node. In a request, omitted fields are cleared.
       properties:
         owner:
           type:
@@ -14584,6 +15044,15 @@ components:
       type: object
       description: A request to set the password of a static relay user.
       properties:
+        changed_unix_ms:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
+        created_unix_ms:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
+        name:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
         password:
           type:
           - string
@@ -15058,6 +15527,20 @@ components:
           description: |-
             The user. It is not verified if the credentials were rejected, and it is empty if the
             request had no credentials.
+    RelayRevocationView:
+      type: object
+      description: The revocation of a user's time-limited credentials.
+      required:
+      - user
+      - revoked_unix_ms
+      properties:
+        revoked_unix_ms:
+          type: integer
+          format: int64
+          description: Credentials from before this time are rejected, in milliseconds since the Unix epoch.
+        user:
+          type: string
+          description: The user whose credentials are revoked.
     RelayUsagePage:
       type: object
       description: A page of relay usage records.
@@ -15388,6 +15871,9 @@ components:
       - host
       - port
       properties:
+        allocations:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
         approved:
           type:
           - boolean
@@ -15404,10 +15890,25 @@ components:
           example: 5000
           maximum: 4294967295
           minimum: 0
+        created_unix_ms:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
+        draining:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
+        hint:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
         host:
           type: string
           description: The seed's IP address, or a DNS name of up to 253 characters.
           example: rendezvous.example.org
+        link_error:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
+        name:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
         network_type:
           type:
           - string
@@ -15416,6 +15917,9 @@ components:
             The seed's network type: `PUBLIC` or `PRIVATE`. The request is rejected if the type
             contradicts the seed's address.
           example: PUBLIC
+        origin:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
         port:
           type: integer
           format: int32
@@ -15423,6 +15927,9 @@ components:
           example: 8080
           maximum: 65535
           minimum: 1
+        public:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
         public_key:
           type:
           - string
@@ -15430,6 +15937,9 @@ components:
           description: |-
             The seed key, as reported in the `seed_key` field of the seed's `/v1/status` endpoint. If
             omitted, the key is pinned the first time the seed is verified.
+        reason:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
         region:
           type:
           - string
@@ -15450,6 +15960,15 @@ components:
             a seed runs a TURN relay, nodes use that instead. Omit the field to keep the current value,
             which is `false` for a new seed.
           example: true
+        state:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
+        status:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
+        verified_unix_ms:
+          description: Returned by `GET`, and ignored in a request.
+          readOnly: true
       additionalProperties: false
     SeedChange:
       type: object
@@ -15648,7 +16167,7 @@ components:
           type: string
           description: |-
             How the seed was registered: with a command-line flag (`flag`), by an operator (`operator`)
-            or by the seed itself (`self`).
+            or by the seed itself (`self`). Changing a flag's seed with PUT makes it the operator's.
           example: operator
         port:
           type: integer
@@ -16477,7 +16996,7 @@ components:
           type: string
           description: The URL.
   responses:
-    access_denied-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed:
+    access_denied-or-admin_network-or-bad_signature-or-bad_token-or-forbidden-or-locked_out-or-node_removed:
       description: Forbidden
       content:
         application/problem+json:
@@ -16486,6 +17005,8 @@ components:
           examples:
             access_denied:
               $ref: '#/components/examples/access_denied'
+            admin_network:
+              $ref: '#/components/examples/admin_network'
             bad_signature:
               $ref: '#/components/examples/bad_signature'
             bad_token:
@@ -16496,7 +17017,7 @@ components:
               $ref: '#/components/examples/locked_out'
             node_removed:
               $ref: '#/components/examples/node_removed'
-    access_denied-or-bad_signature-or-forbidden-or-locked_out:
+    access_denied-or-admin_network-or-bad_signature-or-forbidden-or-locked_out:
       description: Forbidden
       content:
         application/problem+json:
@@ -16505,8 +17026,25 @@ components:
           examples:
             access_denied:
               $ref: '#/components/examples/access_denied'
+            admin_network:
+              $ref: '#/components/examples/admin_network'
             bad_signature:
               $ref: '#/components/examples/bad_signature'
+            forbidden:
+              $ref: '#/components/examples/forbidden'
+            locked_out:
+              $ref: '#/components/examples/locked_out'
+    access_denied-or-admin_network-or-forbidden-or-locked_out:
+      description: Forbidden
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            access_denied:
+              $ref: '#/components/examples/access_denied'
+            admin_network:
+              $ref: '#/components/examples/admin_network'
             forbidden:
               $ref: '#/components/examples/forbidden'
             locked_out:
@@ -16524,15 +17062,26 @@ components:
               $ref: '#/components/examples/bad_signature'
             locked_out:
               $ref: '#/components/examples/locked_out'
-    access_denied-or-forbidden-or-locked_out:
+    admin_network-or-forbidden:
       description: Forbidden
       content:
         application/problem+json:
           schema:
             $ref: '#/components/schemas/Problem'
           examples:
-            access_denied:
-              $ref: '#/components/examples/access_denied'
+            admin_network:
+              $ref: '#/components/examples/admin_network'
+            forbidden:
+              $ref: '#/components/examples/forbidden'
+    admin_network-or-forbidden-or-locked_out:
+      description: Forbidden
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            admin_network:
+              $ref: '#/components/examples/admin_network'
             forbidden:
               $ref: '#/components/examples/forbidden'
             locked_out:
@@ -16698,26 +17247,6 @@ components:
           examples:
             disk_full:
               $ref: '#/components/examples/disk_full'
-    forbidden:
-      description: Forbidden
-      content:
-        application/problem+json:
-          schema:
-            $ref: '#/components/schemas/Problem'
-          examples:
-            forbidden:
-              $ref: '#/components/examples/forbidden'
-    forbidden-or-locked_out:
-      description: Forbidden
-      content:
-        application/problem+json:
-          schema:
-            $ref: '#/components/schemas/Problem'
-          examples:
-            forbidden:
-              $ref: '#/components/examples/forbidden'
-            locked_out:
-              $ref: '#/components/examples/locked_out'
     foreign_cluster:
       description: Conflict
       content:
@@ -16828,6 +17357,15 @@ components:
               $ref: '#/components/examples/overloaded'
             rooms_recovering:
               $ref: '#/components/examples/rooms_recovering'
+    not_set:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            not_set:
+              $ref: '#/components/examples/not_set'
     older_servers-or-relay_full:
       description: Conflict
       content:
@@ -16945,6 +17483,28 @@ components:
               $ref: '#/components/examples/unknown_group'
             unknown_log:
               $ref: '#/components/examples/unknown_log'
+    unknown_cluster-or-unknown_issuer:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            unknown_cluster:
+              $ref: '#/components/examples/unknown_cluster'
+            unknown_issuer:
+              $ref: '#/components/examples/unknown_issuer'
+    unknown_cluster-or-unknown_lockout:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            unknown_cluster:
+              $ref: '#/components/examples/unknown_cluster'
+            unknown_lockout:
+              $ref: '#/components/examples/unknown_lockout'
     unknown_cluster-or-unknown_log:
       description: Not Found
       content:
@@ -16967,6 +17527,21 @@ components:
               $ref: '#/components/examples/unknown_cluster'
             unknown_node:
               $ref: '#/components/examples/unknown_node'
+    unknown_cluster-or-unknown_node-or-unknown_publisher-or-unknown_token:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            unknown_cluster:
+              $ref: '#/components/examples/unknown_cluster'
+            unknown_node:
+              $ref: '#/components/examples/unknown_node'
+            unknown_publisher:
+              $ref: '#/components/examples/unknown_publisher'
+            unknown_token:
+              $ref: '#/components/examples/unknown_token'
     unknown_cluster-or-unknown_pending:
       description: Not Found
       content:
@@ -17009,6 +17584,15 @@ components:
           examples:
             unknown_node:
               $ref: '#/components/examples/unknown_node'
+    unknown_relay_user:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            unknown_relay_user:
+              $ref: '#/components/examples/unknown_relay_user'
     unknown_server:
       description: Not Found
       content:
@@ -17046,6 +17630,15 @@ components:
         status: 403
         title: Forbidden
         type: /problems/access_denied
+    admin_network:
+      summary: connect from an allowed network or from the server's own machine, or add your network to --admin-network
+      value:
+        code: admin_network
+        detail: a description of the specific error
+        hint: connect from an allowed network or from the server's own machine, or add your network to --admin-network
+        status: 403
+        title: Forbidden
+        type: /problems/admin_network
     approval_pending:
       summary: retry every few seconds until the operator has approved the node
       value:
@@ -17550,6 +18143,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/not_renamable
+    not_set:
+      summary: create it with a PUT request to the same URL
+      value:
+        code: not_set
+        detail: a description of the specific error
+        hint: create it with a PUT request to the same URL
+        status: 404
+        title: Not Found
+        type: /problems/not_set
     older_servers:
       summary: upgrade or remove the other servers, then try again; you can list them with GET /v1/servers
       value:
@@ -17996,12 +18598,14 @@ components:
       scheme: bearer
       description: The viewer token grants read-only access. It is stored in the `viewer-token` file in the server's data directory.
 tags:
+- name: status
+  description: Check the server status, reload the configuration, or drain the server. The status requires no authentication and contains no addresses.
+- name: clusters
+  description: Manage clusters and their network types.
 - name: seeds
   description: Manage seeds, the addresses that nodes connect to. Adding a public seed makes a DYNAMIC cluster public.
 - name: nodes
   description: Manage registered nodes, see which are online, and inspect the paths between them.
-- name: clusters
-  description: Manage clusters and their network types.
 - name: join-tokens
   description: Manage the tokens that nodes use to join a cluster.
 - name: access
@@ -18010,8 +18614,6 @@ tags:
   description: Manage TURN credentials and allocations. Requires the relay to be enabled.
 - name: events
   description: Subscribe to server events. The event types are described in `/asyncapi.yaml`.
-- name: status
-  description: Check the server status, reload the configuration, or drain the server. The status requires no authentication and contains no addresses.
 - name: health
   description: Health probes. No authentication is required.
 - name: cluster-secrets
@@ -18032,3 +18634,62 @@ tags:
   description: 'Add-on: ordered logs and store-and-forward messages between nodes. All readers of a log receive its entries in the same order.'
 - name: blocks
   description: 'Add-on: the block directory, which tracks which nodes hold each block of data, how often blocks are used, and which nodes are online.'
+x-views:
+  addons:
+  - description: 'Add-on: the members of the cluster layer, and their leases.'
+    name: cluster-layer
+    operations:
+    - list_members
+    - list_leases
+    - break_lease
+  - description: 'Add-on: notify operators about problems.'
+    name: notifications
+    operations:
+    - list_notifications
+    - test_notifications
+  essentials:
+  - description: Check the server and its warnings.
+    name: status
+    operations:
+    - status
+  - description: See whether a cluster is private or public.
+    name: clusters
+    operations:
+    - list_clusters
+    - get_cluster
+  - description: Add a public seed to make a DYNAMIC cluster public.
+    name: seeds
+    operations:
+    - put_seed
+    - list_seeds
+    - invite_seed
+    - delete_seed
+  - description: See which nodes are online and how they can be reached.
+    name: nodes
+    operations:
+    - list_nodes
+    - get_node
+    - list_refusals
+    - remove_node
+  - description: See whether nodes are connected directly, and why not.
+    name: paths
+    operations:
+    - list_paths
+    - explain_path
+  - description: Manage the tokens that nodes use to join a cluster.
+    name: join-tokens
+    operations:
+    - create_join_token
+    - list_join_tokens
+    - revoke_join_token
+  internal:
+  - description: Servers and nodes call these operations. You do not need them to operate a server.
+    name: internal
+    operations:
+    - register_seed
+    - prove_seed
+    - tell_revocations
+    - log_in
+    - open_channel
+    - send_on_channel
+    - receive_on_channel

@@ -7,7 +7,7 @@ pub(crate) mod ca;
 pub(crate) mod config;
 pub(crate) mod demo;
 mod lifecycle;
-mod local_server;
+pub(crate) mod local_server;
 pub(crate) mod login;
 pub(crate) mod netcheck;
 pub(crate) mod node;

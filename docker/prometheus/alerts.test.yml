@@ -31,6 +31,25 @@ tests:
         eval_time: 2h
         exp_samples: []
 
+  - name: warnings appear, and one of them disappears again
+    interval: 1m
+    input_series:
+      - { series: 'up{job="meetpoint",instance="a"}', values: '1x120' }
+      - { series: 'meetpoint_warnings{job="meetpoint",instance="a",code="seed_down"}', values: '0x10 1x20 0x90' }
+      - { series: 'meetpoint_warnings{job="meetpoint",instance="a",code="setting_changed"}', values: '0x10 1x110' }
+      - { series: 'meetpoint_warnings{job="meetpoint",instance="a",code="private_only"}', values: '0x10 1x110' }
+      - { series: 'meetpoint_warnings{job="meetpoint",instance="a",code="open_join"}', values: '1x120' }
+    promql_expr_test:
+      - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="MeetpointSeedDown",code="seed_down"}', value: 1 }
+          - { labels: '{alertname="MeetpointWarning",code="setting_changed"}', value: 1 }
+          - { labels: '{alertname="MeetpointAdmissionChanged",code="private_only"}', value: 1 }
+      - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples: [{ labels: '{alertname="MeetpointWarning",code="setting_changed"}', value: 1 }]
+
   - name: the server was never there
     interval: 1m
     input_series:

@@ -32,6 +32,29 @@ groups:
         annotations:
           summary: "No leader is elected because too few servers can reach each other"
           action: "Start any servers that are down, and check the connectivity between them. Until there is a leader, writes fail and new nodes cannot join."
+      - alert: MeetpointSeedDown
+        expr: meetpoint_warnings{code="seed_down"} > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has no connection to {{ $value }} of its seeds"
+          action: "Run `meetpoint seeds list` to see why. If this is the only public seed, nodes cannot join from the internet."
+      - alert: MeetpointWarning
+        # Excludes the warnings that have their own alert.
+        expr: meetpoint_warnings{code!~"seed_down|no_leader|disk_hung|diverged|certificate_ends|certificate_ended|private_only|open_join"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reports the warning {{ $labels.code }}"
+          action: "Run `meetpoint status` to see the cause and a fix."
+      - alert: MeetpointAdmissionChanged
+        # These states can be intended, so they are only reported for an hour after they begin.
+        expr: meetpoint_warnings{code=~"private_only|open_join"} > 0 and min_over_time(meetpoint_warnings[1h]) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} now reports the warning {{ $labels.code }}"
+          action: "If the cluster should not be private, or should require a token, run `meetpoint status` to see a fix."
       - alert: MeetpointDiskAlmostFull
         expr: meetpoint_data_free_bytes < 256 * 1024 * 1024
         for: 5m

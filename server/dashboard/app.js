@@ -174,7 +174,7 @@ function signIn() {
     tellTabs();
     begin();
   } },
-  h('p', { class: 'soft', id: 'token-help' }, 'Use the admin token to make changes, or the viewer token for read-only access. You can find them in the ', h('code', {}, 'admin-token'), ' and ', h('code', {}, 'viewer-token'), ' files in the server’s data directory (', h('code', {}, 'meetpoint-data'), ' by default, ', h('code', {}, '/var/lib/meetpoint'), ' with systemd, or ', h('code', {}, '/data'), ' in a container). You stay signed in until you sign out or close all dashboard tabs.'),
+  h('p', { class: 'soft', id: 'token-help' }, 'Use the admin token to make changes, or the viewer token for read-only access. You can find them in the ', h('code', {}, 'admin-token'), ' and ', h('code', {}, 'viewer-token'), ' files in the server’s data directory (', h('code', {}, 'meetpoint-data'), ' by default, ', h('code', {}, '/var/lib/meetpoint'), ' with systemd, or ', h('code', {}, '/data/meetpoint-data'), ' in a container). You stay signed in until you sign out or close all dashboard tabs.'),
   h('label', { class: 'field' }, h('span', {}, 'Access token'), input), wrong, h('div', {}, h('button', { type: 'submit', class: 'main' }, 'Sign in')));
   return { title: 'Sign in', element: h('section', { class: 'card narrow', 'aria-label': 'Sign in' }, h('header', {}, h('h1', {}, 'Meetpoint dashboard')), form), show() {} };
 }

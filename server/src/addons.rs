@@ -40,6 +40,7 @@ use crate::http::middleware::route_groups::Routes;
 use crate::http::state::raft_group::RaftGroup;
 use crate::net::identity::Identity;
 use crate::net::identity::overdue::{CertificateSource, OverdueCertificate};
+use crate::run::server::StartError;
 use crate::run::server::tasks::ServerTasks;
 use crate::service::broker_channel::BrokerHandle;
 use crate::service::{Service, ServiceError};
@@ -116,6 +117,25 @@ impl Sockets {
             publish: self.publish.publish(context, certificates).await?,
         })
     }
+}
+
+/// Returns the TCP listeners of the add-ons, each with the flag that sets it.
+pub(crate) fn listeners(config: &ServeConfig) -> Vec<(&'static str, SocketAddr)> {
+    cfg_select! {
+        feature = "publish" => publish::IngressSockets::listeners(config),
+        _ => Vec::new(),
+    }
+}
+
+/// Runs the add-ons' checks of a start that neither bind a socket nor change a file.
+pub(crate) fn check(config: &ServeConfig) -> Result<(), StartError> {
+    #[cfg(feature = "publish")]
+    publish::IngressSockets::open(config, Some(&Default::default()))?;
+    #[cfg(feature = "replication")]
+    if let Some(raft) = &config.raft {
+        replication::check_joinable(&config.data, !raft.join.is_empty())?;
+    }
+    Ok(())
 }
 
 /// The add-ons that own sockets. They open before the relay and the broker, and the others after them.

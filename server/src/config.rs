@@ -1,7 +1,7 @@
 //! Parses and validates the server configuration from flags, environment variables and the
 //! configuration file.
 //!
-//! Validation reads any files referenced by flags, but does not open sockets or touch the data
+//! Validation reads any files referenced by flags, but does not open sockets or modify the data
 //! directory. Settings that depend on the host's network configuration are validated later, in
 //! [`crate::net::listen`], [`crate::relay`] and [`crate::seeds`], but still before anything is
 //! written to disk.
@@ -108,8 +108,6 @@ impl ServeArgs {
 
         let join_token = self.access.join_token.map(|secret| secret.reveal().parse()).transpose()?;
         let max_nodes = self.limits.max_nodes;
-        let mut stun_limits = self.quotas.limits();
-        stun_limits.relay.introductions = stun_limits.relay.introductions.max(PAIRS_PER_NODE * max_nodes);
         Ok(ServeConfig {
             max_nodes,
             region: self.region,
@@ -126,10 +124,11 @@ impl ServeArgs {
             public_port: self.public_addr.and_then(|public| public.port).map(NonZeroU16::get),
             turns_port: self.tls.turns_port,
             relay,
+            is_relay_off: self.relay.relay_ips == [RelayAddr::Off],
             relay_auth: self.relay.auth.validate(raft_secret.as_ref())?,
             #[cfg(feature = "publish")]
             public: self.public.settings(),
-            stun_limits,
+            stun_limits: stun_limits(&self.quotas, max_nodes),
             access_limits: self.limits.validate()?,
             cluster_network_type: self.cluster.cluster_network_type,
             seeds: self.cluster.seeds,
@@ -148,7 +147,7 @@ impl ServeArgs {
             viewer_token,
             tls: self.tls.tls_cert.zip(self.tls.tls_key).map(|(cert, key)| TlsFiles { cert, key }),
             acme: self.acme,
-            data: self.data,
+            data: data_dir::locate(&self.data),
             programs: ProgramSources::of_flag(self.programs)?,
             drain_timeout: self.drain_timeout,
             audit_retention: self.audit_retention,
@@ -166,6 +165,12 @@ impl ServeArgs {
             raft_secret,
         })
     }
+}
+
+fn stun_limits(quotas: &QuotaArgs, max_nodes: usize) -> meetpoint_turn::Limits {
+    let mut limits = quotas.limits();
+    limits.relay.introductions = limits.relay.introductions.max(PAIRS_PER_NODE * max_nodes);
+    limits
 }
 
 fn raft_settings(args: RaftArgs, secret: Option<&RaftSecret>) -> Result<Option<RaftSettings>, ConfigError> {

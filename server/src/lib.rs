@@ -81,7 +81,7 @@ pub use addons::replication::{RaftServer, RecoverError, Survivor};
 pub use addons::{NotifyArgs, NotifySettings};
 #[cfg(feature = "publish")]
 pub use addons::{PublicArgs, PublicProxy, PublicSettings};
-pub use config::data_dir::{DataError, give_to_owner_of, is_of_server};
+pub use config::data_dir::{DataError, give_to_owner_of, is_of_server, locate as locate_data};
 pub use config::secrets::SecretsError;
 pub use config::{
     AccessArgs, AccessLimits, AcmeArgs, ClusterArgs, ConfigError, DisabledTransports, FORMER_SECRET_FILE,
@@ -114,7 +114,7 @@ pub use types::audit_chain::{
 };
 pub use types::invitation;
 pub use types::limits::{Block, ParsePolicyError, Policy, Quota};
-pub use types::warning::{CapacityWarning, CertificateWarning, Trouble, Warning};
+pub use types::warning::{CapacityWarning, CertificateWarning, Dependency, Trouble, Warning};
 
 /// The REST contract, as it is committed in `openapi.yaml`.
 #[must_use]

@@ -8,5 +8,6 @@ pub(crate) mod identity;
 pub(crate) mod join_queue;
 pub(crate) mod listen;
 pub(crate) mod mux;
+pub(crate) mod ports;
 pub(crate) mod trusted_proxies;
 pub(crate) mod unverified_tls;

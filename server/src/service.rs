@@ -85,7 +85,7 @@ pub(crate) use relay::{
     MIN_PASSWORD_LEN,
 };
 pub(crate) use revocations::MAX_REVOCATIONS_PER_REQUEST;
-pub(crate) use seeds::{LinkRequest, NewSeed, SignedRegistration};
+pub(crate) use seeds::{ConfiguredSeeds, LinkRequest, NewSeed, SignedRegistration};
 pub(crate) use start_token::StartToken;
 pub(crate) use tokens::{MAX_LABEL_LEN, NewToken, TOKEN_OF_START};
 
@@ -94,7 +94,6 @@ use crate::relay::fleet::Fleet;
 use crate::service::broker_channel::BrokerHandle;
 use crate::store::{Change, Store};
 use crate::telemetry::events::Hub;
-use crate::types::seed_host::Judged;
 use crate::util::clock::UnixMs;
 use crate::util::random;
 use publisher::Publisher;
@@ -125,7 +124,7 @@ pub(crate) struct Service {
     /// The TLS key that has most recently delegated to the seed key.
     delegated_key: parking_lot::Mutex<Option<Fingerprint>>,
     has_invited_seed: AtomicBool,
-    flag_seeds: Vec<Judged>,
+    configured_seeds: ConfiguredSeeds,
     act_budgets: node_acts::Budgets,
     recent_decisions: Arc<parking_lot::Mutex<node_acts::RecentDecisions>>,
     events: Hub,
@@ -151,8 +150,8 @@ pub(crate) struct ServiceContext {
     pub(crate) open_join: bool,
     /// The origins that the default cluster allows in addition to its stored ones.
     pub(crate) configured_origins: Vec<OriginPattern>,
-    /// The seeds that the server's flags list.
-    pub(crate) flag_seeds: Vec<Judged>,
+    /// The seeds in the server's settings.
+    pub(crate) configured_seeds: ConfiguredSeeds,
     /// An empty list with the settings for static users, from [`relay_keys::no_users`].
     pub(crate) relay_users: Users,
     /// How long an allocation can be refreshed after its credentials have expired.
@@ -227,7 +226,7 @@ impl Service {
             leftover_tokens: parking_lot::Mutex::default(),
             delegated_key: parking_lot::Mutex::default(),
             has_invited_seed: AtomicBool::new(false),
-            flag_seeds: context.flag_seeds,
+            configured_seeds: context.configured_seeds,
             act_budgets: node_acts::Budgets::default(),
             recent_decisions: Arc::default(),
             events,
@@ -288,6 +287,11 @@ impl Service {
     /// The effective network type of a served cluster.
     pub(crate) fn effective(&self, name: &ClusterName) -> Result<EffectiveNetwork, ServiceError> {
         self.cache.effective(name).ok_or(ServiceError::UnknownCluster)
+    }
+
+    /// Returns whether the nodes of this server have no other server to move to.
+    pub(crate) fn is_only_server(&self) -> bool {
+        !self.is_replicated() && self.cache.foreign().is_empty()
     }
 
     /// Proves that a write becomes durable.

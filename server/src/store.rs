@@ -338,6 +338,17 @@ pub(crate) async fn peek_kind(path: &Path, cluster: &str) -> Result<Option<Strin
     Ok(kind)
 }
 
+/// Checks that no newer release has migrated the registry, without taking it into use.
+pub(crate) async fn check_not_newer(path: &Path) -> Result<(), OpenError> {
+    let Some(mut conn) = peek(path, "_sqlx_migrations").await? else { return Ok(()) };
+    let sql = "SELECT coalesce(max(version), 0) FROM _sqlx_migrations";
+    let found: i64 = sqlx::query_scalar(sql).fetch_one(&mut conn).await?;
+    conn.close().await?;
+
+    let known = newest_schema();
+    if found > known { Err(OpenError::Newer { found, known }) } else { Ok(()) }
+}
+
 /// Opens a connection that can only read, to look at an audit log without taking the registry into use.
 /// `None` if it has no such log.
 pub(crate) async fn peek_audit(path: &Path) -> Result<Option<SqliteConnection>, OpenError> {

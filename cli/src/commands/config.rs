@@ -21,14 +21,14 @@ use crate::output;
 use crate::output::table::Table;
 
 /// `meetpoint config`.
-pub(crate) fn config(args: ConfigArgs, layered: &Layered) -> Result<(), Failure> {
+pub(crate) async fn config(args: ConfigArgs, layered: &Layered) -> Result<(), Failure> {
     match args.command {
-        ConfigCommand::Explain { json, command } => explain(command, json, layered),
+        ConfigCommand::Explain { json, command } => explain(command, json, layered).await,
         ConfigCommand::Import { file } => import::run(&file),
     }
 }
 
-fn explain(command: ExplainedCommand, json: bool, layered: &Layered) -> Result<(), Failure> {
+async fn explain(command: ExplainedCommand, json: bool, layered: &Layered) -> Result<(), Failure> {
     let settings = sorted(layered);
     let printed = if json {
         output::print(Value::Array(settings.iter().map(object).collect()))
@@ -37,9 +37,7 @@ fn explain(command: ExplainedCommand, json: bool, layered: &Layered) -> Result<(
     };
     // Validated after printing, so that an error is the last line.
     match command {
-        ExplainedCommand::Serve(args) => {
-            serve::validate(&args, &layered.settings).map_err(|error| Failure::usage(error.message()))?;
-        }
+        ExplainedCommand::Serve(args) => serve::check(&args, &layered.settings).await?,
         ExplainedCommand::Node(args) => node::builder(&args).map(drop)?,
     }
     printed

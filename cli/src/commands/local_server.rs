@@ -3,25 +3,59 @@
 //! `meetpoint serve` records its address in the data directory. Commands use that address if
 //! `--server` is not set.
 
+pub(super) mod container;
+
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use meetpoint_io::file::{AtomicFile, Mode};
 use meetpoint_io::text_file::read_text;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::text::unquote;
-use meetpoint_server::{give_to_owner_of, machine_ips};
+use meetpoint_server::{give_to_owner_of, locate_data, machine_ips};
 
 /// The server to use if no address has been recorded.
 pub(super) const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
 pub(super) const DEFAULT_DATA: &str = "meetpoint-data";
 const FILE_NAME: &str = "local-address";
 
+/// Returns the data directory of the server in this container, or else the one that `serve` would
+/// use without flags.
+pub(crate) fn default_data() -> PathBuf {
+    if let Some(server) = container::Server::find() {
+        return server.data;
+    }
+
+    let variable = std::env::var("MEETPOINT_DATA").unwrap_or_default();
+    locate_data(Path::new(match unquote(&variable) {
+        "" => DEFAULT_DATA,
+        data => data,
+    }))
+}
+
+/// Returns where to find a file of the data directory. `path` is the value of its flag, whose default
+/// only fits a server that uses the default directory.
+pub(crate) fn data_file(path: &Path) -> PathBuf {
+    if !is_in_default_data(path) || (path.exists() && container::Server::find().is_none()) {
+        return path.to_owned();
+    }
+
+    let data = default_data();
+    match path.file_name() {
+        Some(name) if data.join(FILE_NAME).exists() => data.join(name),
+        _ => path.to_owned(),
+    }
+}
+
+/// Returns whether a path is spelled like the default of a flag for a file in the data directory.
+pub(crate) fn is_in_default_data(path: &Path) -> bool {
+    path.parent() == Some(&Path::new(".").join(DEFAULT_DATA))
+}
+
 /// The HTTP listener of a server on this machine.
 pub(super) struct LocalServer {
     addr: SocketAddr,
-    /// The certificate fingerprint at the time the server started.
     fingerprint: Fingerprint,
 }
 
@@ -36,14 +70,8 @@ impl LocalServer {
 
     /// Looks next to the token file, and then in the directory that `serve` would use by default.
     pub(super) fn find(token_file: &Path) -> Option<Self> {
-        Self::read(&token_file.with_file_name(FILE_NAME)).or_else(|| {
-            let variable = std::env::var("MEETPOINT_DATA").unwrap_or_default();
-            let data = match unquote(&variable) {
-                "" => DEFAULT_DATA,
-                data => data,
-            };
-            Self::read(&Path::new(data).join(FILE_NAME))
-        })
+        Self::read(&token_file.with_file_name(FILE_NAME))
+            .or_else(|| Self::read(&default_data().join(FILE_NAME)))
     }
 
     /// Records the address in the data directory.

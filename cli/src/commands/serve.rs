@@ -1,5 +1,7 @@
 //! Implements `meetpoint serve`, which starts a standalone or replicated server.
 
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use meetpoint_proto::id::Fingerprint;
@@ -26,7 +28,7 @@ pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat
     let mut config = validate(&args, &source.first)?;
     config.programs.add_own();
 
-    // Dropping the tasks stops the announcements.
+    // Dropping the tasks stops the announcements and the updates of the recorded address.
     let mut announcing = tokio::task::JoinSet::new();
     let mut scratch = None;
     lifecycle::run(Some(source), async || {
@@ -36,21 +38,33 @@ pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat
             config.development_key = Some(dev::cluster_key()?);
         }
 
-        let started = start(config.clone(), log, args.dev).await?;
-
-        let local = LocalServer::new(started.listening.http, started.controls.fingerprint());
-        if let Err(error) = local.save(&config.data) {
-            tracing::warn!(
-                %error,
-                "failed to record the server's address in the data directory; administrative \
-                 commands may need --server"
+        if !args.dev && config.data != args.serve.data {
+            let found = std::path::absolute(&config.data).unwrap_or_else(|_| config.data.clone());
+            tracing::info!(
+                "using the data directory {}, because --data contains no registry",
+                found.display()
             );
         }
 
+        let started = start(config.clone(), log, args.dev).await?;
+
+        let recording = record_address(started.listening.http, started.controls.clone(), config.data.clone());
         announcing = announce::start(&args.announce, started.listening.http, &started.controls);
+        announcing.spawn(recording);
         Ok(started)
     })
     .await
+}
+
+/// Checks that the server would start with these settings, without changing anything.
+pub(crate) async fn check(args: &ServeCommand, settings: &[Setting]) -> Result<(), Failure> {
+    let mut config = validate(args, settings).map_err(|error| Failure::usage(error.message()))?;
+    let scratch = if args.dev { Some(Scratch::new("dev")?) } else { None };
+    if let Some(scratch) = &scratch {
+        config.data = scratch.path().join("data");
+    }
+
+    Server::check(&config).await.map_err(Failure::not_started)
 }
 
 /// Validates the settings, without opening sockets or creating files.
@@ -123,6 +137,29 @@ fn election_timeout() -> Result<Option<Duration>, Failure> {
     let invalid = |_| Failure::usage(format!("{VARIABLE}={value}: expected a number of milliseconds"));
     let timeout_ms = value.parse::<u32>().map_err(invalid)?;
     Ok(Some(Duration::from_millis(timeout_ms.into())))
+}
+
+/// Records the server's address for administrative commands. The returned future updates the record
+/// whenever the server's key changes.
+fn record_address(http: SocketAddr, controls: Controls, data: PathBuf) -> impl Future<Output = ()> {
+    let save = move |fingerprint| {
+        if let Err(error) = LocalServer::new(http, fingerprint).save(&data) {
+            tracing::warn!(
+                %error,
+                "failed to record the server's address in the data directory; administrative \
+                 commands may need --server"
+            );
+        }
+        fingerprint
+    };
+
+    let mut recorded = save(controls.fingerprint());
+    async move {
+        loop {
+            rekeyed(&controls, recorded).await;
+            recorded = save(controls.fingerprint());
+        }
+    }
 }
 
 /// Waits until the server's fingerprint differs from `known`.

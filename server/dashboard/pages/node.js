@@ -3,7 +3,7 @@
 import { changesOf } from '../actions/nodes.js';
 import { get, seg } from '../api.js';
 import { action } from '../dialog.js';
-import { ago, capitalized, card, facts, h, isolated, kind, ms, natMapping, path, reachability, set, span } from '../dom.js';
+import { ago, capitalized, card, facts, h, isolated, kind, ms, natMapping, path, reachability, reachabilityShape, set, span } from '../dom.js';
 import { asking, head, nodeLink, pairLink, presence, refusal, withActions, yes, tagsText } from '../parts.js';
 import { table } from '../table.js';
 import { log } from './events.js';
@@ -60,7 +60,7 @@ export function node(store, [id]) {
     title.textContent = known.name;
     const { presence: here } = known;
     if (known.refused) set(refused, h('b', {}, 'Rejected'), h('p', {}, refusal(known.refused), ' The last attempt was ', ago(known.refused.last_unix_ms, store.skew), ', from ', h('code', {}, known.refused.source), '.'));
-    set(sub, kind(known.class), presence(known, store.skew));
+    set(sub, here && h('span', { class: 'what' }, reachabilityShape(known), reachability(known)), presence(known, store.skew));
     set(evidence, facts([
       ['Reachability', [reachability(known), known.public_address && [' at ', h('code', {}, known.public_address)]]],
       ['Class', kind(known.class)], ['Evidence', capitalized(known.evidence) ?? 'None yet'], ['Declared type', known.declared ?? 'None'],

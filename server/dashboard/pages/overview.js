@@ -5,6 +5,7 @@ import { quantiles } from '../charts.js';
 import { card, count, h, ms, plural, sentence, set } from '../dom.js';
 import { graph } from '../graph.js';
 import { figure, head, names, refusal, withActions } from '../parts.js';
+import { remedy } from '../remedies.js';
 import { blocks } from './blocks.js';
 import { curves } from './curves.js';
 import { log } from './events.js';
@@ -32,18 +33,19 @@ export function overview(store) {
     const list = [...paths.values()];
     const of = (name) => list.filter((path) => path.path === name).length;
     const rtts = quantiles(list.map((path) => path.rtt_ms).filter((rtt) => typeof rtt === 'number'));
-    const up = store.seeds.filter((seed) => seed.status === 'up').length;
+    const seeds = store.seeds.filter((seed) => seed.public);
+    const up = seeds.filter((seed) => seed.status === 'up').length;
     const trouble = troubles(store.members);
     const [refused, ...others] = store.refusals;
     set(notes, store.pending.length > 0 && h('div', { class: 'note' }, h('b', {}, 'Pending'), h('p', {}, h('a', { href: '#/nodes' }, `${plural(store.pending.length, 'machine is waiting', 'machines are waiting')} for approval`), ': ', names(store.pending), '.')),
       refused && h('div', { class: 'note bad' }, h('b', {}, 'Rejected'), h('p', {}, h('bdi', {}, refused.name), ': ', refusal(refused.refused), ' ',
       h('a', { href: '#/nodes' }, others.length ? `View ${plural(others.length, 'more rejected node')}` : 'View all nodes'))), trouble.length > 0 && h('div', { class: 'note bad' }, h('b', {}, 'Members'), h('p', {}, trouble.join(' '), ' ', h('a', { href: '#/members' }, 'View all members'))),
-      store.status.warnings.map((warning) => h('div', { class: 'note' }, h('b', {}, 'Warning'), h('p', {}, sentence(warning.message)))));
+      store.status.warnings.map((warning) => h('div', { class: 'note' }, h('b', {}, 'Warning'), h('p', {}, sentence(warning.message), '. ', remedy(warning.code)))));
     notes.hidden = !notes.childElementCount;
     set(figures,
       figure('Nodes online', count(here), !isCut && `of ${count(nodes.size)}`), figure('Direct paths', count(of('direct'))), figure('Relayed paths', count(of('relay'))),
       figure('Pairs with no path', count(of('none'))), figure('Median RTT', rtts ? ms(rtts.middle) : '–'),
-      figure('Seeds online', count(up), `of ${count(store.seeds.length)}`), figure(cluster.type === cluster.effective ? 'Network' : `Network (${cluster.type})`, cluster.effective));
+      figure('Public seeds online', seeds.length ? count(up) : 'None', seeds.length > 0 && `of ${count(seeds.length)}`), figure(cluster.type === cluster.effective ? 'Network' : `Network (${cluster.type})`, cluster.effective));
     const isEmpty = nodes.size === 0 && here === 0;
     grid.hidden = isEmpty;
     set(steps, isEmpty && firstSteps(store));

@@ -14,7 +14,7 @@ import { table } from '../table.js';
 /** @type {Record<string, string>} */
 const STATES = { open: 'good', up: 'good', full: 'warn', draining: 'warn', failing: 'bad', down: 'bad', refused: 'bad' };
 /** @type {Record<string, string>} */
-const ORIGINS = { flag: 'from --seed', operator: 'added manually', self: 'self-registered' };
+const ORIGINS = { flag: 'from the settings', operator: 'added manually', self: 'self-registered' };
 
 /** @type {(title: string, member: string, format: (value: number) => string) => Column} */
 const number = (title, member, format) => ({ title, right: true, cell: (row) => (typeof row[member] === 'number' ? format(row[member]) : '–') });
@@ -23,24 +23,30 @@ const twoLines = (first, second) => h('div', { class: 'two-lines' }, h('div', {}
 /** @type {(word: string) => HTMLElement} */
 const stateOf = (word) => state(STATES[word] ?? 'idle', capitalized(word));
 
-/** @type {Column[]} */
-const RELAY_COLUMNS = [
+/** @type {(rtt: Column['cell']) => Column[]} */
+const relayColumns = (rtt) => [
   { title: 'Region', cell: (row) => h('bdi', {}, row.region ?? '–') },
   { title: 'Version', cell: (row) => h('bdi', {}, row.version ?? '–') },
-  { title: 'RTT', right: true, cell: (row) => twoLines(`Nodes: ${ms(row.node_rtt_ms)}`, `Leader: ${ms(row.link_rtt_ms)}`) },
+  { title: 'RTT', right: true, cell: rtt },
   { title: 'Allocations', right: true, cell: (row) => `${count(row.allocations ?? '–')}${row.capacity ? ` of ${count(row.capacity)}` : ''}` },
   number('Relay traffic', 'relayed_bytes', bytes),
 ];
+/** @type {(other: string) => Column['cell']} */
+const bothRtts = (other) => (row) => twoLines(`Nodes: ${ms(row.node_rtt_ms)}`, `${other}: ${ms(row.link_rtt_ms)}`);
 
-/** @type {Column[]} */
-const SERVER_COLUMNS = [
-  { title: 'Name', cell: (row) => twoLines(h('b', {}, row.name), [row.role, ', ', h('code', {}, row.id)]) },
-  { title: 'Status', cell: (row) => stateOf(row.state) },
-  ...RELAY_COLUMNS,
-  number('Nodes', 'nodes', count),
-  number('Free disk', 'disk_free_bytes', bytes),
-  number('Lag', 'lag', count),
-];
+/** @param {boolean} isReplicated */
+function serverTable(isReplicated) {
+  /** @type {Column[]} */
+  const columns = [
+    { title: 'Name', cell: (row) => (isReplicated ? twoLines(h('b', {}, row.name), [row.role, ', ', h('code', {}, row.id)]) : h('b', {}, row.name)) },
+    { title: 'Status', cell: (row) => stateOf(row.state) },
+    ...relayColumns(isReplicated ? bothRtts('Leader') : (row) => ms(row.node_rtt_ms)),
+    number('Nodes', 'nodes', count),
+    number('Free disk', 'disk_free_bytes', bytes),
+    ...(isReplicated ? [number('Lag', 'lag', count)] : []),
+  ];
+  return table('Servers', columns, 'Loading…');
+}
 
 /**
  * @param {any} store
@@ -51,7 +57,7 @@ function seedTable(store, hasTurnRelay) {
   const columns = [
     { title: 'Name', cell: (seed) => twoLines([h('b', {}, seed.name), ` ${seed.public ? 'public' : 'private'}, ${ORIGINS[seed.origin] ?? seed.origin}${seed.relay ? ', relay enabled' : ''}`], h('code', {}, seedAddress(seed))) },
     { title: 'Status', cell: (seed) => twoLines(stateOf(seedState(seed)), seed.verified_unix_ms ? ['Verified ', ago(seed.verified_unix_ms, store.skew)] : 'Never verified') },
-    ...RELAY_COLUMNS,
+    ...relayColumns(bothRtts('Server')),
   ];
   /** @param {Row} seed */
   function buttons(seed) {
@@ -76,7 +82,11 @@ function seedState(seed) {
 
 /** @param {any} store */
 export function servers(store) {
-  const serverList = table('Servers', SERVER_COLUMNS, 'Loading…');
+  const singleList = serverTable(false);
+  const replicatedList = serverTable(true);
+  const single = card('Server', null, singleList.element);
+  const replicated = card('Servers', h('p', { class: 'soft' }, 'Lag is the number of registry, log and block changes that a server has not replicated yet.'), replicatedList.element);
+  const serverCard = h('div', {});
   const seedList = seedTable(store, () => sites.some((site) => site.role !== 'seed' && site.capacity));
   const notes = h('div', {});
   const troubles = h('div', { class: 'head' });
@@ -86,7 +96,11 @@ export function servers(store) {
     /** @type {Row[]} */
     const seeds = store.seeds;
     set(troubles, seeds.filter((seed) => seed.reason).map((seed) => h('div', { class: 'note bad' }, h('b', {}, seed.name), h('p', {}, h('code', {}, seed.reason), seed.hint && [': ', sentence(seed.hint)], seed.link_error && [h('br', {}), sentence(`Failed to connect to the seed: ${seed.link_error}`)]))));
-    serverList.show(sites.filter((site) => site.role !== 'seed'));
+    const servers = sites.filter((site) => site.role !== 'seed');
+    const isReplicated = servers.some((site) => site.role !== 'single');
+    (isReplicated ? replicatedList : singleList).show(servers);
+    const shown = isReplicated ? replicated : single;
+    if (!serverCard.contains(shown)) set(serverCard, shown);
     seedList.show(seeds.map((seed) => ({ ...seed, ...sites.find((site) => site.cluster === store.cluster.name && site.name === seed.name) })));
   }
   const end = asking(store, notes, async (/** @type {AbortSignal} */ signal) => {
@@ -95,7 +109,7 @@ export function servers(store) {
   });
   const element = [
     withActions(head('Servers and seeds'), action(store, 'Add seed', () => addSeed(store), { main: true })), notes, troubles,
-    card('Servers', h('p', { class: 'soft' }, 'Lag is the number of registry, log and block changes that a server has not replicated yet.'), serverList.element),
+    serverCard,
     card('Seeds', h('p', { class: 'soft' }, 'Nodes use these addresses to join the cluster and to relay traffic.'), seedList.element),
   ];
   return { title: 'Servers', element, show, end };

@@ -423,16 +423,7 @@ fn unusable_data(data: &Path, source: io::Error) -> StartError {
 async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> {
     prepare_files(data)?;
     let has_log = data.join(RAFT_FOLDER).join(RAFT_LOG).exists();
-    if joins && data.join(files::REGISTRY).exists() && !has_log {
-        let why = format!(
-            "this directory contains a registry from a restored backup or a standalone server, and \
-             joining would overwrite it. To keep this data, start exactly one server without \
-             --join and have the other servers join it. To join an existing Raft group instead, \
-             start with an empty directory: {}",
-            MoveAside("the directory")
-        );
-        return Err(unusable_data(data, io::Error::new(io::ErrorKind::InvalidInput, why)));
-    }
+    check_joinable(data, joins)?;
     check_at_start(&data.join(files::REGISTRY), &DAMAGE_REMEDY).await?;
     check_at_start(&data.join(RAFT_FOLDER).join(RAFT_LOG), &DAMAGE_REMEDY).await?;
     let data = crate::config::data_dir::DataDir::open(data)?;
@@ -445,6 +436,22 @@ async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> 
     registry.close().await.map_err(OpenError::from)?;
     // A server that joins others gets their certificate in place of this one.
     Ok(Arc::new(Identity::load_or_make(&data)?))
+}
+
+/// Checks that joining other servers would not overwrite a registry that was never part of a group.
+pub(super) fn check_joinable(data: &Path, joins: bool) -> Result<(), StartError> {
+    let has_log = data.join(RAFT_FOLDER).join(RAFT_LOG).exists();
+    if joins && data.join(files::REGISTRY).exists() && !has_log {
+        let why = format!(
+            "this directory contains a registry from a restored backup or a standalone server, and \
+             joining would overwrite it. To keep this data, start exactly one server without \
+             --join and have the other servers join it. To join an existing Raft group instead, \
+             start with an empty directory: {}",
+            MoveAside("the directory")
+        );
+        return Err(unusable_data(data, io::Error::new(io::ErrorKind::InvalidInput, why)));
+    }
+    Ok(())
 }
 
 /// `addr` is the bound address for other servers.

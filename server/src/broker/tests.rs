@@ -21,7 +21,7 @@ use crate::relay::ListenAddrs;
 use crate::seeds::seed_identity::SeedIdentity;
 use crate::service::broker_channel::queue::MAX_BORROWED_SLOTS;
 use crate::service::broker_channel::{BrokerHandle, Connection, MAX_WAITING_MESSAGES, channel};
-use crate::service::{Actor, DEFAULT_CLUSTER, ServiceContext, establish_cluster};
+use crate::service::{Actor, ConfiguredSeeds, DEFAULT_CLUSTER, ServiceContext, establish_cluster};
 use crate::store::{Change, Store, StoreError};
 
 pub(crate) struct Rig {
@@ -51,9 +51,16 @@ pub(crate) async fn rig() -> Rig {
     let (store, _) = Store::open(&dir.path().join("t.db"), &tasks, None).await.unwrap();
     let cluster: ClusterName = DEFAULT_CLUSTER.parse().unwrap();
     let now = UnixMs::now();
-    establish_cluster(&store, now, cluster.clone(), ClusterNetwork::Dynamic, [1; 32], Vec::new())
-        .await
-        .unwrap();
+    establish_cluster(
+        &store,
+        now,
+        cluster.clone(),
+        ClusterNetwork::Dynamic,
+        [1; 32],
+        ConfiguredSeeds::Listed(Vec::new()),
+    )
+    .await
+    .unwrap();
     let (handle, broker_requests) = channel();
     let context = ServiceContext {
         is_leaderless: false,
@@ -63,7 +70,7 @@ pub(crate) async fn rig() -> Rig {
         stun: Vec::new(),
         open_join: true,
         configured_origins: Vec::new(),
-        flag_seeds: Vec::new(),
+        configured_seeds: ConfiguredSeeds::Listed(Vec::new()),
         relay_users: meetpoint_turn::Users::default(),
         credential_grace: Duration::ZERO,
     };

@@ -50,7 +50,8 @@ pub struct ServeArgs {
     /// Maximum time to wait for a graceful shutdown.
     ///
     /// After the first SIGTERM or POST /v1/drain, the server waits up to this long for nodes to
-    /// move to another server and for relay allocations to close. Use 0s to exit immediately.
+    /// move to another server, if there is one, and for relay allocations to close. Use 0s to exit
+    /// immediately.
     #[arg(long, env = "MEETPOINT_DRAIN_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = time_or_zero)]
     pub drain_timeout: Duration,
     /// How long to keep audit log entries, in days (for example 365d).
@@ -243,8 +244,8 @@ pub struct ClusterArgs {
     /// matches its --external-ip. If --trusted-proxy is set and there is only one seed, that seed
     /// is assumed to be this server.
     ///
-    /// Without --seed, the only seed is default@127.0.0.1:PORT, and the cluster accepts only
-    /// private nodes.
+    /// The list replaces the seeds of earlier starts. Without --seed and --public, the cluster keeps
+    /// its seeds. A new cluster gets default@127.0.0.1:PORT, and accepts only private nodes.
     #[arg(long = "seed", env = "MEETPOINT_SEEDS", value_name = "NAME@HOST:PORT", value_delimiter = ',')]
     pub seeds: Vec<SeedAddr>,
     /// Network type of this server: PUBLIC or PRIVATE.

@@ -28,7 +28,7 @@ pub(crate) use replace::{Replacement, is_unfinished};
 #[non_exhaustive]
 pub enum DataError {
     /// A file or directory can't be created, read or written.
-    #[error("--data: {}: {source}{}", path.display(), owner::remedy(path, source))]
+    #[error("--data: {}: {source}{}", absolute(path).display(), owner::remedy(&absolute(path), source))]
     Io {
         /// The file or directory.
         path: PathBuf,
@@ -37,7 +37,7 @@ pub enum DataError {
     },
     /// Another server has locked the directory.
     #[error("--data {}: the directory is in use by another server; stop that server, or use a different \
-         directory", path.display())]
+         directory", absolute(path).display())]
     InUse {
         /// The directory.
         path: PathBuf,
@@ -45,12 +45,15 @@ pub enum DataError {
 }
 
 const LOCK: &str = "lock";
+/// The name of the default data directory, which is in the working directory.
+const DEFAULT_NAME: &str = "meetpoint-data";
 
 /// The data directory. Dropping this releases the lock.
 #[derive(Debug)]
 pub(crate) struct DataDir {
     path: PathBuf,
-    _lock: File,
+    /// `None` if the directory is only inspected, in which case nothing is written.
+    lock: Option<File>,
 }
 
 impl DataDir {
@@ -67,13 +70,37 @@ impl DataDir {
             Ok(()) => {
                 replace::finish(path, &restored_files())?;
                 check_files(path)?;
-                let dir = Self { path: path.to_path_buf(), _lock: lock };
+                let dir = Self { path: path.to_path_buf(), lock: Some(lock) };
                 dir.give_to_owner();
                 Ok(dir)
             }
             Err(TryLockError::WouldBlock) => Err(DataError::InUse { path: path.to_path_buf() }),
             Err(TryLockError::Error(source)) => Err(DataError::Io { path: lock_path, source }),
         }
+    }
+
+    /// Opens the directory without locking it, to find out whether a server could use it. Writes
+    /// are skipped.
+    pub(crate) fn inspect(path: &Path) -> Result<Self, DataError> {
+        let path = absolute(path);
+        let at = |source| DataError::Io { path: path.clone(), source };
+
+        let existing = path.ancestors().find(|ancestor| ancestor.symlink_metadata().is_ok());
+        if let Some(existing) = existing {
+            if !existing.metadata().map_err(at)?.is_dir() {
+                return Err(at(io::ErrorKind::NotADirectory.into()));
+            }
+            owner::check(existing, true)?;
+        }
+
+        check_files(&path)?;
+        Ok(Self { path, lock: None })
+    }
+
+    /// Returns whether a running server has locked the directory.
+    pub(crate) fn is_in_use(&self) -> bool {
+        let lock = File::open(self.file(LOCK));
+        lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
     }
 
     /// If this process is root and the directory is another user's, gives the server's files to that user.
@@ -105,6 +132,10 @@ impl DataDir {
     /// Writes a secret with mode 0600. After a crash or a power failure the file has either the old or the new
     /// content.
     pub(crate) fn write_secret(&self, name: &str, content: &str) -> Result<(), DataError> {
+        if self.lock.is_none() {
+            return Ok(());
+        }
+
         let path = self.file(name);
         file::write(&path, "new", Mode::Private, content.as_bytes())
             .map_err(|source| DataError::Io { path, source })
@@ -129,8 +160,30 @@ impl DataDir {
 
 impl Drop for DataDir {
     fn drop(&mut self) {
-        self.give_to_owner();
+        if self.lock.is_some() {
+            self.give_to_owner();
+        }
     }
+}
+
+/// Returns the data directory that `path` refers to.
+///
+/// A container's volume is `/data`, and its default data directory is `/data/meetpoint-data`. If only
+/// one of two such directories contains a registry, both paths refer to that one. Otherwise, mixing
+/// them up would start an empty server with new keys.
+#[must_use]
+pub fn locate(path: &Path) -> PathBuf {
+    let inner = path.join(DEFAULT_NAME);
+    let outer = path.ends_with(DEFAULT_NAME).then(|| file::folder_of(path));
+
+    let has_registry = |path: &&Path| path.join(REGISTRY).exists() || is_unfinished(path);
+    [path, &inner].into_iter().chain(outer).find(has_registry).unwrap_or(path).to_owned()
+}
+
+/// Makes a path absolute for a message, whose reader may be in another directory or outside the
+/// container.
+pub(crate) fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
 /// Whether a server keeps the file at this path in its data directory.

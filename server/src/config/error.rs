@@ -15,7 +15,7 @@ use super::{
     MAX_ACME_NAMES, MAX_ADMIN_TOKEN_LEN, MAX_SEEDS, MAX_STUN_PER_FAMILY, MIN_ADMIN_TOKEN_LEN,
     MIN_SECRET_CHARS,
 };
-use crate::config::data_dir::details_of;
+use crate::config::data_dir::{absolute, details_of};
 
 /// The configuration is refused. Nothing has been stored.
 #[derive(Debug, Error)]
@@ -33,6 +33,14 @@ pub enum ConfigError {
          or run `meetpoint servers recover` to continue without the other servers"
     )]
     OneOfSeveral(PathBuf),
+    /// A server has run in this data directory, but its registry is gone.
+    #[error(
+        "--data {}: a server has run here before, but its registry (meetpoint.db) is missing or empty; \
+         restore a backup with `meetpoint restore --force FILE`. To start without any nodes, access rules \
+         and revocations instead, remove the file `last-start` from that directory",
+        absolute(.0).display()
+    )]
+    RegistryLost(PathBuf),
     /// `--acme` is set together with a flag that contradicts it.
     #[error("--acme cannot be used together with {0}; remove one of them")]
     AcmeConflict(&'static str),

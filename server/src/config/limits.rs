@@ -94,6 +94,19 @@ pub struct LimitArgs {
         value_delimiter = ','
     )]
     pub trusted_proxies: Vec<Cidr>,
+    /// Networks from which the admin token, the viewer token and scoped tokens are accepted.
+    ///
+    /// By default, they are accepted from everywhere. This machine is always allowed, and nodes are
+    /// not affected. Behind a proxy or a seed, the client's own address counts, so a reverse proxy
+    /// must report that address and be listed in --trusted-proxy.
+    #[arg(
+        long = "admin-network",
+        env = "MEETPOINT_ADMIN_NETWORK",
+        value_name = "CIDR",
+        value_delimiter = ',',
+        help_heading = "Access"
+    )]
+    pub admin_networks: Vec<Cidr>,
 }
 
 /// Rate limits, validated.
@@ -119,6 +132,8 @@ pub struct AccessLimits {
     pub idle_timeout: Duration,
     /// The networks of the proxies that are trusted to name their clients.
     pub trusted_proxies: Vec<Cidr>,
+    /// The networks from which API tokens are accepted. If empty, there is no restriction.
+    pub admin_networks: Vec<Cidr>,
 }
 
 impl LimitArgs {
@@ -143,6 +158,7 @@ impl LimitArgs {
             head_timeout: HEAD_TIMEOUT,
             idle_timeout: IDLE_TIMEOUT,
             trusted_proxies: self.trusted_proxies,
+            admin_networks: self.admin_networks,
         })
     }
 }

@@ -49,6 +49,8 @@ pub struct ServeConfig {
     pub turns_port: Option<TurnsPort>,
     /// The relay's settings; `None` if this server relays nothing.
     pub relay: Option<RelaySettings>,
+    /// Whether `--relay-ip off` is set, as opposed to no value at all.
+    pub is_relay_off: bool,
     /// The relay's realm and the secrets of applications.
     pub relay_auth: super::RelayAuth,
     /// The settings of public addresses; `None` if nothing can be published.

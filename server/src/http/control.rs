@@ -273,7 +273,7 @@ async fn run_connection(
 /// verified.
 fn admit(app: &App, source: SocketAddr, via: Option<&Via>) -> Result<JoinPermit, Refusal> {
     // A draining leader still accepts connections that other servers forward to it.
-    if via.is_none() {
+    if via.is_none() && !app.service.is_only_server() {
         app.controls.drain().check_join()?;
     }
 

@@ -17,6 +17,7 @@ use super::api::{events, health};
 use super::control::join_limiter::JoinLimiter;
 use super::control::polling::PollingChannels;
 use super::control::seed_links::Links;
+use super::middleware::admin_networks::AdminNetworks;
 use super::middleware::problem::{Problem, ProblemCode};
 use super::middleware::{limit, plain};
 use crate::addons::Addons;
@@ -111,6 +112,7 @@ pub(crate) struct Access {
     /// Limits the downloads of programs.
     pub(super) downloads: Arc<ConnectionLimiter>,
     pub(super) rest: limit::RestLimiter,
+    pub(super) admin_networks: AdminNetworks,
     /// Limits the signatures that are made and verified for callers that have not authenticated.
     pub(crate) unauthenticated: limit::UnauthenticatedLimiter,
     pub(crate) streams: events::Streams,
@@ -192,6 +194,7 @@ impl Access {
             polling: PollingChannels::default(),
             downloads: ConnectionLimiter::new(MAX_DOWNLOADS, MAX_DOWNLOADS_PER_SOURCE),
             rest: limit::RestLimiter::new(limits),
+            admin_networks: AdminNetworks(limits.admin_networks.clone()),
             unauthenticated: limit::UnauthenticatedLimiter::default(),
             streams: events::Streams::new(),
         }

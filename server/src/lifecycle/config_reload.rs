@@ -13,16 +13,19 @@
 //! reloader therefore attaches to the service layer only while one is running.
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use meetpoint_proto::JoinToken;
 use meetpoint_relay::{ConnectionLimiter, RelayHandle};
-use meetpoint_turn::RelayPolicy;
+use meetpoint_turn::{Draining, RelayPolicy};
 use parking_lot::Mutex;
 use serde_json::json;
 use thiserror::Error;
 use tracing::{error, info, warn};
 
+use super::last_start::{LastStart, Start};
+use super::mounts::Mounts;
 use crate::addons;
 use crate::config::data_dir::DataDir;
 use crate::config::{AccessLimits, RelaySettings, ServeConfig, Setting};
@@ -31,6 +34,7 @@ use crate::net::identity::{Identity, ReloadError, Reloaded, Watched, repin};
 use crate::service::api_tokens::{ApiTokens, RereadError};
 use crate::service::broker_channel::BrokerHandle;
 use crate::service::{Action, Actor, Service, ServiceError};
+use crate::types::warning::Warning;
 use crate::util::clock::UnixMs;
 
 /// The flags whose settings can be reloaded.
@@ -96,6 +100,9 @@ pub(crate) enum ConfigReloadError {
     /// The configuration file is invalid, alone or together with the flags.
     #[error("{0}")]
     Config(String),
+    /// The process cannot see the current content of a mounted file.
+    #[error("{0}")]
+    FileReplaced(Warning),
     /// The certificate or its key can't be used.
     #[error(transparent)]
     Certificate(#[from] ReloadError),
@@ -141,6 +148,10 @@ pub(crate) struct ConfigReloader {
     service: Mutex<Weak<ServiceTargets>>,
     source: Mutex<Option<Arc<ConfigSource>>>,
     state: Mutex<State>,
+    last_start: Mutex<Option<LastStart>>,
+    has_lost_relay: AtomicBool,
+    /// The mounts at the start of the process.
+    mounts: Mounts,
     /// Held while the configuration is changed, so that changes are applied in order.
     changing: tokio::sync::Mutex<()>,
     /// Held during a whole reload, which may wait for a disk.
@@ -152,7 +163,7 @@ struct State {
     config: ServeConfig,
     settings: Vec<Setting>,
     is_reloaded: bool,
-    is_draining: bool,
+    draining: Option<Draining>,
 }
 
 /// The parts to which a reload applies in every process.
@@ -191,16 +202,40 @@ impl ConfigReloader {
             process,
             service: Mutex::default(),
             source: Mutex::default(),
-            state: Mutex::new(State { config, settings: Vec::new(), is_reloaded: false, is_draining: false }),
+            state: Mutex::new(State { config, settings: Vec::new(), is_reloaded: false, draining: None }),
+            last_start: Mutex::default(),
+            has_lost_relay: AtomicBool::new(false),
+            mounts: Mounts::read(),
             changing: tokio::sync::Mutex::default(),
             reloading: tokio::sync::Mutex::default(),
         }
     }
 
-    /// Sets how the configuration is read again.
+    /// Records whether a seed has had to take over from the TURN relay of an earlier start.
+    pub(crate) fn set_lost_relay(&self, has_lost_relay: bool) {
+        self.has_lost_relay.store(has_lost_relay, Ordering::Relaxed);
+    }
+
+    /// Sets how the configuration is read again, and compares it with that of the last start.
     pub(crate) fn set_source(&self, source: Arc<ConfigSource>) {
+        let start = Start {
+            settings: &source.first,
+            relay_ips: &self.process.addresses.now().relay,
+            fingerprint: self.process.identity.fingerprint(),
+            has_lost_relay: self.has_lost_relay.load(Ordering::Relaxed),
+        };
+        *self.last_start.lock() = Some(LastStart::record(UnixMs::now(), &self.config(), &start));
+
         self.state.lock().settings.clone_from(&source.first);
         *self.source.lock() = Some(source);
+    }
+
+    /// Returns the warnings about changed settings and replaced files.
+    pub(crate) fn warnings(&self, now: UnixMs) -> Vec<Warning> {
+        let settings = self.state.lock().settings.clone();
+        let mut warnings = self.mounts.replaced_files(&settings);
+        warnings.extend(self.last_start.lock().iter().flat_map(|last_start| last_start.warnings(now)));
+        warnings
     }
 
     /// The configuration in use.
@@ -244,9 +279,9 @@ impl ConfigReloader {
     }
 
     /// Makes the relay reject new allocations from now on.
-    pub(crate) async fn stop_allocations(&self) {
+    pub(crate) async fn stop_allocations(&self, draining: Draining) {
         let _changing = self.changing.lock().await;
-        self.state.lock().is_draining = true;
+        self.state.lock().draining = Some(draining);
         self.set_relay_policy().await;
     }
 
@@ -295,6 +330,9 @@ impl ConfigReloader {
         if let Some(fresh) = fresh {
             self.apply(now, fresh).await;
         }
+        if let Some(last_start) = &mut *self.last_start.lock() {
+            last_start.confirm();
+        }
         changes.log();
         Ok(changes)
     }
@@ -314,6 +352,11 @@ impl ConfigReloader {
     fn check(&self, service: Option<&ServiceTargets>) -> Result<Option<ReloadedConfig>, ConfigReloadError> {
         let source = self.source.lock().clone();
         let fresh = source.map(|source| (source.read)()).transpose().map_err(ConfigReloadError::Config)?;
+        if let Some(warning) =
+            fresh.as_ref().and_then(|fresh| self.mounts.replaced_files(&fresh.settings).pop())
+        {
+            return Err(ConfigReloadError::FileReplaced(warning));
+        }
 
         self.process.identity.check()?;
         if let Some(service) = service {
@@ -366,12 +409,12 @@ impl ConfigReloader {
 
     async fn set_relay_policy(&self) {
         let policy = {
-            let State { config, is_draining, .. } = &*self.state.lock();
+            let State { config, draining, .. } = &*self.state.lock();
             config.relay.as_ref().map(|RelaySettings { allow, deny, .. }| RelayPolicy {
                 limits: config.stun_limits.relay,
                 allow: allow.clone(),
                 deny: deny.clone(),
-                is_draining: *is_draining,
+                draining: *draining,
             })
         };
         if let Some(policy) = policy {
@@ -403,6 +446,7 @@ fn adopt(config: &mut ServeConfig, fresh: ServeConfig) {
         max_nodes: limits.max_nodes,
         max_connections: limits.max_connections,
         trusted_proxies: std::mem::take(&mut limits.trusted_proxies),
+        admin_networks: std::mem::take(&mut limits.admin_networks),
         ..fresh.access_limits
     };
 

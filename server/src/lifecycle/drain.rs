@@ -4,6 +4,10 @@
 //! to move to another server. Draining works the same way for standalone servers, replicated
 //! servers and seeds, and only affects the nodes and allocations of the current process.
 //!
+//! The only server of its nodes is different, because they have nowhere to move to. It keeps
+//! admitting nodes and granting their allocations. It only waits for the other TURN clients, whose
+//! calls would not survive a restart.
+//!
 //! Draining finishes when there are no more connected members or active allocations, or when the
 //! deadline is reached. Until then, control connections stay open, the remaining members can still
 //! be introduced to each other, and existing allocations can be used and refreshed.
@@ -24,7 +28,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::Code;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_relay::AllocationSnapshot;
-use meetpoint_turn::is_node_user;
+use meetpoint_turn::{Draining, is_node_user};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -41,6 +45,8 @@ const MAX_LEFTOVER_ALLOCATIONS: usize = 1024;
 const UNUSED_AFTER: Duration = Duration::from_secs(30);
 /// With a short drain timeout, the timeout divided by this is used instead of [`UNUSED_AFTER`].
 const UNUSED_AFTER_DIVISOR: u32 = 4;
+/// How long the only server waits for nodes to leave. Some may know another server after all.
+const ONLY_SERVER_PATIENCE: Duration = Duration::from_secs(1);
 /// The longest wait that a draining server requests. It may be restarted long before its deadline.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(5);
 
@@ -132,19 +138,31 @@ impl Drain {
 /// `held` counts the control connections that this process holds for a broker elsewhere.
 pub(crate) async fn run(order: &Drain, reloader: &ConfigReloader, held: impl Fn() -> usize) {
     let until = order.started().await;
-    info!(
-        until_unix_ms = until.unix_ms,
-        "draining: rejecting new nodes and asking connected nodes to move to another server"
-    );
+    let started = Instant::now();
+    let is_only_server = reloader.service().is_some_and(|targets| targets.service.is_only_server());
+    let until_unix_ms = until.unix_ms;
+    if is_only_server {
+        info!(until_unix_ms, "draining: waiting for relayed calls to end, and admitting nodes meanwhile");
+    } else {
+        info!(
+            until_unix_ms,
+            "draining: rejecting new nodes and asking connected nodes to move to another server"
+        );
+    }
 
     let emptied = async {
-        reloader.stop_allocations().await;
+        reloader.stop_allocations(if is_only_server { Draining::ExceptNodes } else { Draining::All }).await;
         tokio::time::sleep_until(until.earliest_exit.into()).await;
 
         let mut leftovers = LeftoverAllocations::new(until.at.saturating_duration_since(Instant::now()));
+        if is_only_server {
+            leftovers.unused_after = Duration::ZERO;
+        }
+
         loop {
+            let awaits_nodes = !is_only_server || started.elapsed() < ONLY_SERVER_PATIENCE;
             if held() == 0
-                && !has_nodes(reloader).await
+                && !(awaits_nodes && has_nodes(reloader).await)
                 && let Some(unused) = unused_allocations(reloader, &mut leftovers).await
             {
                 return unused;
@@ -153,6 +171,9 @@ pub(crate) async fn run(order: &Drain, reloader: &ConfigReloader, held: impl Fn(
         }
     };
     match tokio::time::timeout_at(until.at.into(), emptied).await {
+        Ok(unused_allocations) if is_only_server => {
+            info!(unused_allocations, "drain complete; no calls remain");
+        }
         Ok(unused_allocations) => info!(unused_allocations, "drain complete; all nodes have disconnected"),
         Err(_) => warn!("drain timed out; disconnecting the remaining nodes"),
     }

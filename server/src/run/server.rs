@@ -3,6 +3,7 @@
 mod address_notifier;
 mod background;
 pub(crate) mod certificates;
+mod check;
 mod error;
 mod info;
 mod leader_context;
@@ -132,7 +133,7 @@ impl Server {
         let (replicas, raft_group) =
             leader_context.map(|context| (context.replicas, context.raft_group)).unwrap_or_default();
         let given_identity = config.tls.as_ref().map(Identity::load).transpose()?;
-        let decision = decide(&config, &sockets).await?;
+        let decision = decide(&config, sockets.http_addr, sockets.external()).await?;
 
         let host = own_seed(&config, &decision.verdict).map(|seed| &seed.host);
         let (data, identity) = open_data(&config, given_identity, host, controls.as_ref())?;
@@ -148,7 +149,7 @@ impl Server {
         let seed_identity = seed_identity(&config, &sockets, &decision.verdict, &data)?;
         let (keys, join_token, admin_token) =
             establish_keys(&config, &data, identity, seed_identity, &service, history, started).await?;
-        let info = Info::new(&config, &sockets, &decision, cluster, &keys.identity, join_token, admin_token);
+        let info = Info::new(&config, &sockets, &decision, &cluster, &keys.identity, join_token, admin_token);
 
         let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, .. } = sockets;
         let context = addons::Context {
@@ -167,6 +168,7 @@ impl Server {
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
         let controls =
             controls.unwrap_or_else(|| Controls::new(&config, &keys.identity, &machines, &addresses));
+        controls.reloader().set_lost_relay(cluster.has_lost_relay);
         let access = Access::new(&config.access_limits, controls.gate().clone(), store.is_replicated());
         let linker = links::linker(&service, &handle, &keys, &listen_addrs, &access, &raft_group);
         let (links, stun) =

@@ -265,11 +265,7 @@ impl ApiTokens {
         history: Option<Arc<TokenHistory>>,
         now: UnixMs,
     ) -> Result<(Self, Option<Secret>), ServiceError> {
-        let (admin, made) = establish(Role::Admin, config.admin_token.as_ref(), data)?;
-        let (viewer, _) = establish(Role::Viewer, config.viewer_token.as_ref(), data)?;
-        if admin.digest.is(viewer.digest) {
-            return Err(SecretsError::SameToken.into());
-        }
+        let ([admin, viewer], made) = establish_both(config, data)?;
 
         let tokens = Self {
             data: Arc::clone(data),
@@ -557,6 +553,25 @@ async fn share(service: &Service, now: UnixMs) {
              in which case you must rotate the token again"
         );
     }
+}
+
+/// Checks that the admin and viewer tokens are usable.
+pub(crate) fn check(config: &ServeConfig, data: &DataDir) -> Result<(), SecretsError> {
+    establish_both(config, data)?;
+    Ok(())
+}
+
+/// Returns the admin and viewer tokens, and the value of the admin token if it was created now.
+fn establish_both(
+    config: &ServeConfig,
+    data: &DataDir,
+) -> Result<([TokenState; 2], Option<Secret>), SecretsError> {
+    let (admin, made) = establish(Role::Admin, config.admin_token.as_ref(), data)?;
+    let (viewer, _) = establish(Role::Viewer, config.viewer_token.as_ref(), data)?;
+    if admin.digest.is(viewer.digest) {
+        return Err(SecretsError::SameToken);
+    }
+    Ok(([admin, viewer], made))
 }
 
 /// Uses the configured token, else the stored one, else creates one, which is stored and returned.

@@ -39,8 +39,8 @@ mod tests {
     use sqlx::sqlite::SqliteConnectOptions;
     use tokio_util::task::TaskTracker;
 
-    use super::super::establish_cluster;
     use super::super::tests::{CLUSTER, NOW, judged, open};
+    use super::super::{ConfiguredSeeds, establish_cluster};
     use crate::config::data_dir::{DataDir, files};
     use crate::store::Store;
 
@@ -50,7 +50,16 @@ mod tests {
         let file = dir.path().join(files::REGISTRY);
         let (store, _) = Store::open(&file, &TaskTracker::new(), None).await.unwrap();
         let (name, seeds) = (CLUSTER.parse().unwrap(), vec![judged("first@20.0.0.1:80", true)]);
-        establish_cluster(&store, NOW, name, ClusterNetwork::Dynamic, [1; 32], seeds).await.unwrap();
+        establish_cluster(
+            &store,
+            NOW,
+            name,
+            ClusterNetwork::Dynamic,
+            [1; 32],
+            ConfiguredSeeds::Listed(seeds),
+        )
+        .await
+        .unwrap();
         let service = open(store, Arc::new(DataDir::open(dir.path()).unwrap()), None).await;
         service.check_registry().await.unwrap();
         assert_eq!(service.registry_fault(), None);

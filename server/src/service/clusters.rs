@@ -14,15 +14,14 @@ use meetpoint_proto::{
     ClusterName, ClusterNetwork, EffectiveNetwork, PublicKey, SeedName, SeedOrigin, Signature,
 };
 use serde_json::json;
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 
 use super::audit::{Action, Actor, record};
-use super::seeds::{apply, base_row, effective, registered_name};
+use super::seeds::{ConfiguredSeeds, apply, effective};
 use super::{DEFAULT_CLUSTER, Service, ServiceError};
 use crate::store::clusters::{self, ClusterId, ClusterLimits, ClusterRow};
-use crate::store::seeds::{self, SeedRow};
+use crate::store::seeds::SeedRow;
 use crate::store::{Store, StoreError, Tx, nodes};
-use crate::types::seed_host::Judged;
 use crate::util::clock::UnixMs;
 use crate::util::random;
 
@@ -59,6 +58,8 @@ pub(crate) struct Established {
     pub(crate) effective: EffectiveNetwork,
     /// Given seeds that the operator had deleted over REST.
     pub(crate) returned: Vec<SeedName>,
+    /// A kept seed has taken over from the relay of an earlier start.
+    pub(crate) has_lost_relay: bool,
 }
 
 impl Cluster {
@@ -132,20 +133,19 @@ impl Cluster {
     }
 }
 
-/// Registers a cluster unless it exists, and the seeds of the flags. Seeds that only an earlier start's flags named are
-/// dropped; those that the operator has added, or that have registered themselves, stay.
+/// Registers a cluster unless it exists, and applies the configured seeds to it.
 pub(crate) async fn establish_cluster(
     store: &Store,
     now: UnixMs,
     name: ClusterName,
     kind: ClusterNetwork,
     signing_key: [u8; 32],
-    given: Vec<Judged>,
+    configured: ConfiguredSeeds,
 ) -> Result<Established, ServiceError> {
     let work = store.write(move |tx| {
         Box::pin(async move {
             let row = register(tx, now, &name, kind, &signing_key).await?;
-            give_seeds(tx, now, &row, given).await
+            configured.apply(tx, now, &row).await
         })
     });
     work.await
@@ -169,12 +169,13 @@ async fn register(
 pub(crate) async fn establish_others(
     store: &Store,
     now: UnixMs,
-    given: &[Judged],
+    configured: &ConfiguredSeeds,
 ) -> Result<(), ServiceError> {
     let rows = clusters::all(store.reads()).await?;
     for row in rows.into_iter().filter(|row| row.name.as_str() != DEFAULT_CLUSTER) {
-        let (cluster, given) = (row.name.clone(), given.to_vec());
-        let work = store.write(move |tx| Box::pin(async move { give_seeds(tx, now, &row, given).await }));
+        let cluster = row.name.clone();
+        let configured = configured.clone();
+        let work = store.write(move |tx| Box::pin(async move { configured.apply(tx, now, &row).await }));
         match work.await {
             Err(ServiceError::ClusterRule(code)) => {
                 warn!(
@@ -190,57 +191,10 @@ pub(crate) async fn establish_others(
     Ok(())
 }
 
-async fn give_seeds(
-    tx: &mut Tx,
-    now: UnixMs,
-    cluster: &ClusterRow,
-    given: Vec<Judged>,
-) -> Result<Established, ServiceError> {
-    let mut returned = seeds::take_deleted(tx, cluster.id).await?;
-    returned.retain(|name| is_given(&given, name));
-    drop_former(tx, cluster, &given).await?;
-
-    let name = &cluster.name;
-    let applied = apply(tx, cluster.id, cluster.kind, now, |seeds| {
-        for mut judged in given {
-            judged.seed.name = registered_name(seeds, &judged.seed.name);
-            let before = seeds.remove(&judged.seed.name);
-            let mut seed = base_row(judged.seed, before.as_ref(), now);
-            if let Some(before) = before.as_ref().filter(|before| before.addr != seed.addr) {
-                warn!(cluster = %name, from = %before.addr, to = %seed.addr, "a flag has changed a seed's address");
-            }
-
-            // A seed that was public stays public even if its name does not resolve now.
-            seed.is_public |= judged.is_public;
-            // A seed that was registered in another way must outlast the flag.
-            seed.origin = before.map_or(SeedOrigin::Flag, |before| before.origin);
-            seed.approved = true;
-            seed.declared = judged.declared;
-            seeds.insert(seed.addr.name.clone(), seed);
-        }
-        Ok(())
-    });
-    Ok(Established { effective: applied.await?.effective, returned })
-}
-
-fn is_given(given: &[Judged], name: &SeedName) -> bool {
-    given.iter().any(|judged| is_same_name(judged.seed.name.as_str(), name.as_str()))
-}
-
-async fn drop_former(tx: &mut Tx, cluster: &ClusterRow, given: &[Judged]) -> Result<(), ServiceError> {
-    for old in seeds::all(&mut **tx, cluster.id).await? {
-        if old.origin == SeedOrigin::Flag && !is_given(given, &old.addr.name) {
-            seeds::delete(tx, cluster.id, &old.addr.name).await?;
-            info!(cluster = %cluster.name, seed = %old.addr, "removed a seed that the flags no longer list");
-        }
-    }
-    Ok(())
-}
-
 impl Service {
-    /// Returns whether a flag lists this seed, which may also have been registered through the API.
-    pub(crate) fn is_flag_seed(&self, seed: &SeedRow) -> bool {
-        seed.origin == SeedOrigin::Flag || is_given(&self.flag_seeds, &seed.addr.name)
+    /// Returns whether the settings list this seed, so that the next start will overwrite it.
+    pub(crate) fn is_configured_seed(&self, seed: &SeedRow) -> bool {
+        self.configured_seeds.lists(&seed.addr.name)
     }
 
     /// Makes this server the home of another cluster, which starts with the seeds of the flags. Also returns whether the cluster is
@@ -255,7 +209,7 @@ impl Service {
         let (actor, key, wanted) = (*actor, random::bytes()?, name.clone());
         // The new cluster is reached at the same addresses.
         let mut of_flags = self.cluster(DEFAULT_CLUSTER)?.seeds.clone();
-        of_flags.retain(|seed| self.is_flag_seed(seed));
+        of_flags.retain(|seed| seed.origin == SeedOrigin::Flag || self.is_configured_seed(seed));
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
                 let known = clusters::all(&mut **tx).await?;

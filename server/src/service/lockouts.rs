@@ -32,6 +32,13 @@ impl Service {
         Ok(self.store.timed(lockouts::page(self.store.reads(), cluster, after, limit)).await?)
     }
 
+    /// Returns when an owner was locked out, in milliseconds since the Unix epoch.
+    pub(crate) async fn locked_out_since(&self, cluster: &str, owner: &str) -> Result<i64, ServiceError> {
+        let cluster = self.cluster(cluster)?.id;
+        let since = self.store.timed(lockouts::since_ms(self.store.reads(), cluster, owner)).await?;
+        since.ok_or(ServiceError::UnknownLockout)
+    }
+
     /// Locks an owner out. If this fails midway, calling it again does the rest.
     pub(crate) async fn lock_out(
         &self,

@@ -323,6 +323,11 @@ impl Service {
         Ok(self.store.timed(relay::page_users(self.store.reads(), after, limit)).await?)
     }
 
+    /// Returns the static user with this name, if there is one.
+    pub(crate) async fn relay_user(&self, name: &str) -> Result<Option<UserRow>, ServiceError> {
+        Ok(self.store.timed(relay::find_user(self.store.reads(), name)).await?)
+    }
+
     /// Removes a static user. Its allocations last until they would have to be refreshed.
     pub(crate) async fn remove_relay_user(
         &self,

@@ -78,6 +78,16 @@ impl Service {
         Ok(self.store.timed(relay_limits::page_quotas(self.store.reads(), after, limit)).await?)
     }
 
+    /// Returns the daily quota that is set for exactly this user.
+    pub(crate) async fn relay_quota(&self, user: &str) -> Result<Option<i64>, ServiceError> {
+        Ok(self.store.timed(relay_limits::quota(self.store.reads(), user)).await?)
+    }
+
+    /// Returns when a user's credentials were revoked, in milliseconds since the Unix epoch.
+    pub(crate) async fn relay_revocation(&self, user: &str) -> Result<Option<i64>, ServiceError> {
+        Ok(self.store.timed(relay_limits::revoked_ms(self.store.reads(), user)).await?)
+    }
+
     /// Sets or removes a daily quota. That of the user `*` is the default.
     pub(crate) async fn set_relay_quota(
         &self,

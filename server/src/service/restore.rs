@@ -121,7 +121,7 @@ pub enum BackupError {
     },
     /// The directory already contains a registry.
     #[error("--data {}: already contains a registry; use --force to replace it (the old files will \
-             be moved to the `replaced` directory)", path.display())]
+             be moved to the `replaced` directory)", data_dir::absolute(path).display())]
     Occupied {
         /// The directory.
         path: PathBuf,

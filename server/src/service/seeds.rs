@@ -8,6 +8,7 @@
 //! Another server can also register itself as a seed. A self-registered seed has no effect until an
 //! operator approves it. After approval, only an operator can modify it.
 
+mod configured;
 mod edit;
 mod invitations;
 mod preview;
@@ -31,8 +32,9 @@ use crate::types::seed_host::{Checked, lookup};
 use crate::types::token_fault::TokenFault;
 use crate::util::clock::UnixMs;
 
+pub(crate) use configured::ConfiguredSeeds;
 use edit::{Edited, Seeds, approve, delete, is_same_endpoint, put, register, with_verification_result};
-pub(super) use edit::{apply, base_row, effective, registered_name};
+pub(super) use edit::{apply, effective};
 pub(super) use invitations::LABEL as INVITATION_LABEL;
 pub(crate) use invitations::LinkRequest;
 

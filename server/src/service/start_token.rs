@@ -103,6 +103,13 @@ impl Service {
         Ok(is_valid)
     }
 
+    /// Returns whether a token that an operator has created admits new nodes to `default`.
+    pub(crate) async fn has_created_join_token(&self, now: UnixMs) -> Result<bool, ServiceError> {
+        let cluster = self.cluster(DEFAULT_CLUSTER)?.id;
+        let query = credentials::has_created_token(self.store.reads(), cluster, TOKEN_OF_START, now.0);
+        Ok(self.store.timed(query).await?)
+    }
+
     /// Returns a warning if join tokens from earlier starts are still valid.
     pub(crate) async fn leftover_token_warning(&self) -> Option<Warning> {
         let leftovers = self.leftover_tokens.lock().clone();

@@ -58,7 +58,7 @@ pub(crate) async fn open(store: Store, data: Arc<DataDir>, broker: Option<Broker
         stun: Vec::new(),
         open_join: false,
         configured_origins: Vec::new(),
-        flag_seeds: Vec::new(),
+        configured_seeds: ConfiguredSeeds::Listed(Vec::new()),
         relay_users: Users::default(),
         credential_grace: Duration::ZERO,
     };
@@ -76,7 +76,8 @@ pub(crate) async fn start(
     let replicas = CheckedReplicas::of(&file).await;
     let (store, _) = Store::open(&file, &TaskTracker::new(), Some(replicas)).await.unwrap();
     let name = CLUSTER.parse().unwrap();
-    let established = establish_cluster(&store, NOW, name, kind, [1; 32], given).await.unwrap();
+    let established =
+        establish_cluster(&store, NOW, name, kind, [1; 32], ConfiguredSeeds::Listed(given)).await.unwrap();
     older_schema::set_common_schema(&store, newest_schema()).await.unwrap();
     // Each start gets its own data directory, because the previous one may still be locked.
     let data = tempfile::tempdir_in(dir.path()).unwrap().keep();

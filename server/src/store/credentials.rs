@@ -1,7 +1,7 @@
 //! Stores which credentials came from a server's settings, and which of them have been replaced.
 
 use meetpoint_proto::id::TokenId;
-use sqlx::SqliteConnection;
+use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
 use super::{StoreError, bytes};
@@ -45,6 +45,20 @@ pub(crate) async fn start_tokens(
         Some((id, source.as_deref().and_then(TokenSource::parse)))
     };
     Ok(rows.into_iter().filter_map(parse).collect())
+}
+
+/// Returns whether a usable token for nodes exists that no server has started with. `label` is that
+/// of the start tokens.
+pub(crate) async fn has_created_token(
+    db: impl SqliteExecutor<'_>,
+    cluster: ClusterId,
+    label: &str,
+    now_ms: i64,
+) -> Result<bool, StoreError> {
+    let sql = "SELECT EXISTS (SELECT 1 FROM join_tokens
+               WHERE cluster_id = ?1 AND start_source IS NULL AND label != ?2 AND came_by IS NULL AND scope != 'seed'
+                 AND revoked_ms IS NULL AND coalesce(expires_ms > ?3, 1) AND coalesce(uses < max_uses, 1))";
+    Ok(sqlx::query_scalar(sql).bind(cluster.0).bind(label).bind(now_ms).fetch_one(db).await?)
 }
 
 /// Records where a server has read a token.

@@ -23,6 +23,16 @@ pub(crate) async fn among(
     Ok(sqlx::query_scalar(sql).bind(cluster.0).bind(owners).fetch_all(db).await?)
 }
 
+/// Returns the time of an owner's lockout, if there is one.
+pub(crate) async fn since_ms(
+    db: impl SqliteExecutor<'_>,
+    cluster: ClusterId,
+    owner: &str,
+) -> Result<Option<i64>, StoreError> {
+    let sql = "SELECT since_ms FROM lockouts WHERE cluster_id = ? AND owner = ?";
+    Ok(sqlx::query_scalar(sql).bind(cluster.0).bind(owner).fetch_optional(db).await?)
+}
+
 /// At most `limit` owners above `after`, each with the time of the lock-out.
 pub(crate) async fn page(
     db: impl SqliteExecutor<'_>,

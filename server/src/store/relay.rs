@@ -15,6 +15,7 @@ pub(crate) struct UserRow {
     pub(crate) changed_ms: i64,
 }
 
+#[derive(sqlx::FromRow)]
 struct RawUser {
     name: String,
     md5_key: Vec<u8>,
@@ -54,6 +55,16 @@ pub(crate) async fn users(db: impl SqliteExecutor<'_>) -> Result<Vec<UserRow>, S
     .fetch_all(db)
     .await?;
     Ok(parse_rows(rows, found))
+}
+
+/// Returns the user with this name, if there is one.
+pub(crate) async fn find_user(
+    db: impl SqliteExecutor<'_>,
+    name: &str,
+) -> Result<Option<UserRow>, StoreError> {
+    let sql = "SELECT name, md5_key, sha256_key, created_ms, changed_ms FROM relay_users WHERE name = ?";
+    let rows = sqlx::query_as(sql).bind(name).fetch_all(db).await?;
+    Ok(parse_rows(rows, found).pop())
 }
 
 fn found(raw: &RawUser) -> String {

@@ -85,6 +85,18 @@ pub(crate) async fn page_quotas(
     Ok(Page::of(rows, limit, |(user, _)| user.clone()))
 }
 
+/// Returns a user's bytes per day, if a quota is set.
+pub(crate) async fn quota(db: impl SqliteExecutor<'_>, user: &str) -> Result<Option<i64>, StoreError> {
+    let sql = "SELECT bytes_per_day FROM relay_quotas WHERE user = ?";
+    Ok(sqlx::query_scalar(sql).bind(user).fetch_optional(db).await?)
+}
+
+/// Returns the time of a user's revocation, if there is one.
+pub(crate) async fn revoked_ms(db: impl SqliteExecutor<'_>, user: &str) -> Result<Option<i64>, StoreError> {
+    let sql = "SELECT revoked_ms FROM relay_revocations WHERE user = ?";
+    Ok(sqlx::query_scalar(sql).bind(user).fetch_optional(db).await?)
+}
+
 /// Sets or removes a quota, and compares it with the bytes of the day.
 pub(crate) async fn set_quota(
     tx: &mut Tx,

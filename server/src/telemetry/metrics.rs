@@ -28,7 +28,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
-use crate::types::warning::Troubles;
+use crate::types::warning::{Troubles, Warning};
 pub(crate) use format::Format;
 use instruments::{Labels, Meetings, Requests, SqliteTimes, StreamLag};
 
@@ -51,6 +51,7 @@ pub(crate) struct Snapshot {
     pub(crate) seed_bytes: u64,
     pub(crate) process: ProcessState,
     pub(crate) troubles: Arc<Troubles>,
+    pub(crate) warnings: Vec<Warning>,
     pub(crate) of_addons: Registry,
 }
 
@@ -133,11 +134,21 @@ impl Metrics {
     pub(crate) fn text(&self, format: Format, snapshot: &Snapshot) -> Result<String, std::fmt::Error> {
         let mut state = registry();
         snapshot.members.register(&mut state);
+        register_warnings(&mut state, &snapshot.warnings);
         machines::register_seeds(&mut state, snapshot.seed_allocations, snapshot.seed_bytes);
         let [own, process] =
             process_registries(&snapshot.machines, &self.data, &snapshot.troubles, snapshot.process);
         encode(format, [&self.instruments, &state, &snapshot.of_addons, &own, &process])
     }
+}
+
+fn register_warnings(registry: &mut Registry, warnings: &[Warning]) {
+    let family = Family::<Labels<1>, Gauge>::default();
+    for &code in Warning::CODES {
+        let count = warnings.iter().filter(|warning| warning.code() == code).count();
+        family.get_or_create(&[("code", code)]).set(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+    registry.register("warnings", "Current warnings in the server's status, by code", family);
 }
 
 /// An empty registry for the server's metrics.

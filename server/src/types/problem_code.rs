@@ -138,6 +138,15 @@ problems! {
         hint: "send `Authorization: Bearer TOKEN` with the admin token, or the viewer token for \
              read-only access; both are stored in the server's data directory",
     }
+    AdminNetwork = FORBIDDEN, "admin_network" {
+        meaning: "The server does not accept API tokens from your address.",
+        causes: [
+            "Your address is not in `--admin-network`. It may have changed, or be an IPv6 address.",
+            "The request passed through a reverse proxy that is not in `--trusted-proxy`.",
+        ],
+        hint: "connect from an allowed network or from the server's own machine, or add your network to \
+             --admin-network",
+    }
     Forbidden = FORBIDDEN, "forbidden" {
         meaning: "The token is valid, but does not have permission for this operation.",
         causes: [
@@ -162,6 +171,11 @@ problems! {
             "The client was written for a different server version.",
         ],
         hint: "check the path against the API specification at /openapi.yaml",
+    }
+    NotSet = NOT_FOUND, "not_set" {
+        meaning: "Nothing has been stored at this URL.",
+        causes: ["The quota, revocation or drain was never set, or has been removed."],
+        hint: "create it with a PUT request to the same URL",
     }
     UnknownCluster = NOT_FOUND, "unknown_cluster" {
         meaning: "The cluster does not exist on this server.",

@@ -2,6 +2,7 @@
 
 mod capacity;
 mod certificate;
+mod dependency;
 mod suspicion;
 mod trouble;
 
@@ -13,6 +14,7 @@ use meetpoint_proto::{ClusterName, Code, SeedAddr, SeedName};
 
 pub use capacity::CapacityWarning;
 pub use certificate::CertificateWarning;
+pub use dependency::Dependency;
 pub use trouble::Trouble;
 pub(crate) use trouble::Troubles;
 
@@ -137,9 +139,59 @@ pub enum Warning {
         /// The address of `--external-ip`.
         external: Option<IpAddr>,
     },
+    /// A recent change of the settings has taken away something that clients may depend on.
+    SettingChanged(Dependency),
+    /// The file of this flag, which is given without its dashes, was replaced outside the container.
+    FileReplaced(&'static str),
 }
 
 impl Warning {
+    /// The codes of all warnings.
+    pub(crate) const CODES: &[&str] = &[
+        "api_token_replaced",
+        "certificate_chain",
+        "certificate_ended",
+        "certificate_ends",
+        "certificate_name",
+        "certificate_not_yet_valid",
+        "certificate_order",
+        "certificate_unread",
+        "disk_hung",
+        "diverged",
+        "external_ip_unresolved",
+        "file_replaced",
+        "issuer_keys_unavailable",
+        "issuer_without_rules",
+        "join_token_revoked",
+        "near_max_nodes",
+        "near_max_open_files",
+        "no_ipv6",
+        "no_leader",
+        "no_relay",
+        "no_stun_stream",
+        "not_a_seed",
+        "old_join_tokens",
+        "open_join",
+        "plain_http",
+        "private_only",
+        "proxy_down",
+        "registry_damaged",
+        "relay_ip_missing",
+        "relay_private",
+        "seed_down",
+        "seed_elsewhere",
+        "seed_returned",
+        "server_behind",
+        "server_down",
+        "setting_changed",
+        "stun_alt_port_blocked",
+        "stun_blocked",
+        "udp_proxy",
+        "unnamed_proxy",
+        "unresolved_seed",
+        "wide_relay_scope",
+    ];
+
     /// The stable code of the warning.
     #[must_use]
     pub const fn code(&self) -> &'static str {
@@ -176,6 +228,8 @@ impl Warning {
             Self::IssuerKeysUnavailable(_) => "issuer_keys_unavailable",
             Self::WideRelayScope => "wide_relay_scope",
             Self::SeedElsewhere { .. } => "seed_elsewhere",
+            Self::SettingChanged(_) => "setting_changed",
+            Self::FileReplaced(_) => "file_replaced",
         }
     }
 }
@@ -184,7 +238,7 @@ impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::PrivateOnly { no_seed: true } => f.write_str(
-                "no seed is configured, so the cluster is effectively PRIVATE and accepts only private \
+                "no public seed is registered, so the cluster is effectively PRIVATE and accepts only private \
                  nodes; to accept nodes from the internet, register a public seed or start the server \
                  with --public ADDRESS",
             ),
@@ -245,8 +299,26 @@ impl fmt::Display for Warning {
             Self::RelayPrivate { cluster, ip } => relay_private(f, cluster, *ip),
             Self::SeedDown { cluster, seed, is_unverified } => seed_down(f, cluster, seed, *is_unverified),
             Self::SeedElsewhere { seed, at, external } => seed_elsewhere(f, seed, *at, *external),
+            Self::SettingChanged(dependency) => setting_changed(f, *dependency),
+            Self::FileReplaced(flag) => file_replaced(f, flag),
         }
     }
+}
+
+fn setting_changed(f: &mut fmt::Formatter<'_>, dependency: Dependency) -> fmt::Result {
+    write!(
+        f,
+        "{dependency}; restore the setting, which the server has logged at the start, or confirm the change \
+         by reloading the configuration (SIGHUP or POST /v1/reload)",
+    )
+}
+
+fn file_replaced(f: &mut fmt::Formatter<'_>, flag: &str) -> fmt::Result {
+    write!(
+        f,
+        "the file of --{flag} was replaced on the host after it had been mounted, so the server still \
+         reads the old content; restart the container, and mount the file's directory instead of the file",
+    )
 }
 
 /// The IDs are omitted, because the status is public, and an ID helps to guess a weak token.
@@ -403,4 +475,33 @@ fn seed_elsewhere(
         "; set --external-ip {} to follow DNS changes so that nodes can reach STUN and the relay",
         seed.host
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_code_is_listed_and_documented() {
+        let sources = [
+            include_str!("warning.rs"),
+            include_str!("warning/capacity.rs"),
+            include_str!("warning/certificate.rs"),
+            include_str!("warning/suspicion.rs"),
+        ];
+        let arms =
+            sources.iter().flat_map(|source| source.lines()).filter_map(|line| line.split_once("=> \""));
+        let returned =
+            arms.filter_map(|(_, rest)| rest.strip_suffix("\",")).filter(|code| !code.contains(' '));
+        assert_eq!(returned.collect::<BTreeSet<_>>(), Warning::CODES.iter().copied().collect());
+
+        let manual = include_str!("../../../docs/reference/error-codes.md");
+        let remedies = include_str!("../../dashboard/remedies.js");
+        for code in Warning::CODES {
+            assert!(manual.contains(&format!("`{code}`")), "the manual does not explain {code}");
+            assert!(remedies.contains(&format!("'{code}'")), "the dashboard has no link for {code}");
+        }
+    }
 }

@@ -43,10 +43,9 @@ async fn the_documentation_loads_nothing_from_elsewhere() {
     assert_eq!(page.status.as_u16(), 200);
     assert!(page.header("content-security-policy").starts_with("default-src 'self';"), "{page:?}");
     assert!(!page.text.contains("http://") && !page.text.contains("https://"), "{}", page.text);
-    let script = get("/docs/swagger-initializer.js").send(server.info.http).await;
+    let script = get("/dashboard/docs/page.js").send(server.info.http).await;
     assert_eq!(script.status.as_u16(), 200);
-    assert!(script.text.contains("\"../openapi.yaml\""), "{}", script.text);
-    assert!(script.text.contains("\"validatorUrl\": \"none\""), "{}", script.text);
+    assert!(script.text.contains("validatorUrl: null") && !script.text.contains("://"), "{}", script.text);
     server.stop().await.unwrap();
 }
 
@@ -54,9 +53,7 @@ async fn the_documentation_loads_nothing_from_elsewhere() {
 #[tokio::test]
 async fn documentation_is_gzipped_only_if_accepted() {
     let (server, _dir) = Running::fresh(&[]).await;
-    for (path, begins) in
-        [("/docs/", "<!"), ("/docs/swagger-ui.css", "."), ("/docs/swagger-ui-bundle.js", "/*!")]
-    {
+    for (path, begins) in [("/docs/swagger-ui.css", "."), ("/docs/swagger-ui-bundle.js", "/*!")] {
         for (takes, coding) in
             [(None, ""), (Some("br"), ""), (Some("gzip;q=0"), ""), (Some("gzip, br"), "gzip")]
         {

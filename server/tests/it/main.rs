@@ -2,10 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
+mod admin_networks;
 mod api_tokens;
 mod audit;
 mod callers;
 mod certificate;
+mod changed_settings;
 mod client;
 mod clusters;
 mod config;
@@ -40,6 +42,7 @@ mod rest;
 #[cfg(all(feature = "blocks", feature = "logs"))]
 mod rights;
 mod rotation;
+mod round_trip;
 mod running;
 mod saved;
 mod schema;
@@ -48,6 +51,7 @@ mod seed_relays;
 mod seeds;
 #[cfg(all(feature = "replication", target_os = "linux"))]
 mod servers;
+mod start_check;
 mod stun;
 mod upgrades;
 mod visitors;

@@ -9,7 +9,6 @@ use data_encoding::BASE64;
 use hyper::Method;
 use meetpoint_proto::wire::{ClientMessage, ServerMessage};
 use meetpoint_proto::{Code, PresenceId};
-use meetpoint_server::{ConfigSource, Invocation, ReloadedConfig};
 use meetpoint_test_support::binary::STEP_TIMEOUT;
 use meetpoint_turn::message::{CREATE_PERMISSION, Class};
 use serde_json::json;
@@ -19,7 +18,7 @@ use tokio::net::TcpStream;
 use crate::client::{call, get};
 use crate::node::{Control, Node};
 use crate::relay::{Client, FLAGS};
-use crate::running::{Cli, Running, args, config};
+use crate::running::{Running, args, config};
 
 /// The text of `/metrics`.
 async fn scraped(server: SocketAddr) -> String {
@@ -190,19 +189,7 @@ async fn readiness_probes_that_hang_up_leave_no_allocations() {
 
 /// A server whose configuration comes from this file.
 async fn configured(file: &Path, data: &Path) -> Running {
-    use clap::{CommandFactory, FromArgMatches};
-    let flags = ["--config", file.to_str().unwrap()];
-    let line: Vec<std::ffi::OsString> = crate::running::line(data, &flags).map(Into::into).collect();
-    let invocation = Invocation::new(Cli::command(), line);
-    let read = move || -> Result<ReloadedConfig, String> {
-        let layered = invocation.read().map_err(|error| error.to_string())?;
-        let args = Cli::from_arg_matches(&layered.matches).map_err(|error| error.to_string())?;
-        let config = args.serve.validate().map_err(|error| error.to_string())?;
-        Ok(ReloadedConfig { config, settings: layered.settings })
-    };
-    let ReloadedConfig { config, settings } = read().unwrap();
-    let source = ConfigSource { first: settings, read: Box::new(read), set_log_level: Box::new(|_| Ok(())) };
-    Running::start_from(config, Some(source)).await.unwrap()
+    Running::with_source(data, &["--config", file.to_str().unwrap()]).await
 }
 
 /// Covers the parts of a reload that the tests of the binary do not: a renewed certificate, the REST policy, and settings that need a
@@ -275,9 +262,39 @@ async fn reload_changes_the_external_address() {
 }
 
 #[tokio::test]
-async fn a_draining_server_takes_nobody_new_and_ends_when_all_are_gone() {
+async fn the_only_server_admits_nodes_while_it_waits_for_calls() {
     let dir = tempfile::tempdir().unwrap();
     let server = Running::start(config(dir.path(), &FLAGS)).await.unwrap();
+    let http = server.info.http;
+    let stun = server.info.stun[0].primary;
+    let mut call_in_progress = Client::new(stun, dir.path(), "alice").await;
+    call_in_progress.allocate().await;
+
+    let mut alice = Node::new(1, "alice", &server.join_token()).joins(http).await;
+    let drain = call(Method::POST, "/v1/drain").json(&json!({ "timeout_s": 3600 })).admin(&server).await;
+    assert_eq!(drain.status.as_u16(), 202, "{drain:?}");
+    alice.until(|message| matches!(message, ServerMessage::Draining { .. }).then_some(())).await;
+
+    let bob = Node::new(2, "bob", &server.join_token()).joins(http).await;
+    let user = meetpoint_turn::node_user(&PresenceId::from_bytes([7; 16]));
+    Client::new(stun, dir.path(), &user).await.allocate().await;
+
+    // The nodes and their idle allocation remain.
+    call_in_progress.release().await;
+    let ended = async { tokio::join!(alice.refused(), bob.refused(), server.ended()).2 };
+    tokio::time::timeout(STEP_TIMEOUT, ended).await.unwrap().unwrap();
+}
+
+/// Returns the flags of a relay that also serves a cluster of another server, to which nodes can move.
+fn one_of_several() -> Vec<&'static str> {
+    const FOREIGN: &str = "other=lbtgmztgmztgmztgmztgmztgmztgmztgmztgmztgmztgmztgmzta";
+    [&FLAGS[..], &["--foreign-cluster", FOREIGN]].concat()
+}
+
+#[tokio::test]
+async fn a_draining_server_takes_nobody_new_and_ends_when_all_are_gone() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Running::start(config(dir.path(), &one_of_several())).await.unwrap();
     let (http, stun) = (server.info.http, server.info.stun[0].primary);
     let alice = Node::new(1, "alice", &server.join_token());
     let mut node = alice.joins(http).await;
@@ -319,7 +336,7 @@ async fn draining_ends_at_the_deadline() {
 #[tokio::test]
 async fn drain_does_not_wait_for_unused_allocations() {
     let dir = tempfile::tempdir().unwrap();
-    let flags = [&FLAGS[..], &["--drain-timeout", "12s"]].concat();
+    let flags = [&one_of_several()[..], &["--drain-timeout", "12s"]].concat();
     let server = Running::start(config(dir.path(), &flags)).await.unwrap();
     let user = meetpoint_turn::node_user(&PresenceId::from_bytes([7; 16]));
     Client::new(server.info.stun[0].primary, dir.path(), &user).await.allocate().await;

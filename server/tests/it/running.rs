@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches, Parser};
 use meetpoint_server::{
-    ConfigSource, Drain, Info, ReloadHandle, RunError, ServeArgs, ServeConfig, Server, StartError,
+    ConfigSource, Drain, Info, Invocation, ReloadHandle, ReloadedConfig, RunError, ServeArgs, ServeConfig,
+    Server, StartError,
 };
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -36,7 +37,10 @@ pub(crate) fn line(data: &Path, flags: &[&str]) -> impl Iterator<Item = String> 
 
 /// As [`args`], validated. Seeds are not probed, because their addresses may belong to others.
 pub(crate) fn config(data: &Path, flags: &[&str]) -> ServeConfig {
-    let mut config = args(data, flags).unwrap().validate().unwrap();
+    without_probes(args(data, flags).unwrap().validate().unwrap())
+}
+
+fn without_probes(mut config: ServeConfig) -> ServeConfig {
     config.seed_timing.settle = Duration::from_secs(3600);
     config
 }
@@ -70,6 +74,22 @@ impl Running {
         let stop = CancellationToken::new();
         let task = tokio::spawn(server.run(stop.clone()));
         Ok(Self { info, reload, drain, data, stop, task })
+    }
+
+    /// Starts a server as the binary does, with settings that it records and can read again.
+    pub(crate) async fn with_source(data: &Path, flags: &[&str]) -> Self {
+        let invocation = Invocation::new(Cli::command(), line(data, flags).map(Into::into));
+        let read = move || -> Result<ReloadedConfig, String> {
+            let layered = invocation.read().map_err(|error| error.to_string())?;
+            let args = Cli::from_arg_matches(&layered.matches).map_err(|error| error.to_string())?;
+            let config = args.serve.validate().map_err(|error| error.to_string())?;
+            Ok(ReloadedConfig { config: without_probes(config), settings: layered.settings })
+        };
+
+        let ReloadedConfig { config, settings } = read().unwrap();
+        let source =
+            ConfigSource { first: settings, read: Box::new(read), set_log_level: Box::new(|_| Ok(())) };
+        Self::start_from(config, Some(source)).await.unwrap()
     }
 
     /// In a fresh directory, which lives as long as what is returned.

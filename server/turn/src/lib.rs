@@ -130,9 +130,9 @@ pub use refusals::{
     MAX_RECENT_REFUSALS, PeerRestriction, RefusalHistory, RefusalReason, Refusals, RefusedClient,
 };
 pub use relay::{
-    Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Head, InsidePair,
-    Load, MAX_LIFETIME, MAX_PEER_BLOCKS, Offload, OffloadId, OffloadTraffic, ParseCidrError, Quota,
-    RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy, ShardMessage,
+    Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Draining, Head,
+    InsidePair, Load, MAX_LIFETIME, MAX_PEER_BLOCKS, Offload, OffloadId, OffloadTraffic, ParseCidrError,
+    Quota, RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy, ShardMessage,
     SharedSocket, Usage,
 };
 pub use restrictions::Restrictions;

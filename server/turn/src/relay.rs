@@ -78,7 +78,9 @@ pub(crate) use meetpoint_stun::Family;
 use siphasher::sip::SipHasher13;
 
 pub use cidr::{Cidr, ParseCidrError};
-pub use config::{Addresses, DEFAULT_PORTS, MAX_PEER_BLOCKS, RelayConfig, RelayIp, RelayLimits, RelayPolicy};
+pub use config::{
+    Addresses, DEFAULT_PORTS, Draining, MAX_PEER_BLOCKS, RelayConfig, RelayIp, RelayLimits, RelayPolicy,
+};
 pub use guests::Load;
 pub(crate) use hash::ClientHasher;
 pub(crate) use icmp::Icmp;

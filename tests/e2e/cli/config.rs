@@ -127,6 +127,7 @@ const SERVE: &[Row] = &[
     ("--tls-key", "/nonexistent/key", "No such file"),
     ("--allow-origin", "example.org", "must start with https://"),
     ("--trusted-proxy", "proxy", CIDR),
+    ("--admin-network", "office", CIDR),
     ("--private-network", "office", CIDR),
     ("--unsolicited-after", "forever", "from 1s to 24h"),
     ("--viewer-token-file", "/nonexistent/file", "No such file"),

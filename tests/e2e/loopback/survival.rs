@@ -155,7 +155,7 @@ async fn nodes_move_from_a_server_that_drains_and_keep_their_stream() {
     let (status, home) = ended.await.expect("it ends");
     assert!(status.expect("in time").success());
     let log = home.process.output().to_string();
-    assert!(log.contains("drain complete; all nodes have disconnected"), "{log}");
+    assert!(log.contains("drain complete"), "{log}");
     assert_echoes(&mut send, &mut recv, b"gone").await;
     echoing.abort();
 }

@@ -8,7 +8,9 @@ use data_encoding::BASE64;
 use meetpoint_io::date;
 use meetpoint_io::file::{AtomicFile, Mode};
 use meetpoint_io::http::Method;
-use meetpoint_server::{BackupError, BackupInfo, is_of_server, restore, verify_backup};
+use meetpoint_server::{
+    BackupError, BackupInfo, Origin, Setting, is_of_server, locate_data, restore, verify_backup,
+};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::io::AsyncReadExt as _;
@@ -16,6 +18,8 @@ use tokio::io::AsyncReadExt as _;
 use super::client::{Access, Client};
 use super::{print, show, size};
 use crate::args::{BackupArgs, RestoreArgs};
+use crate::commands::config;
+use crate::commands::local_server::container;
 use crate::exit::Failure;
 use crate::os::signals::Stop;
 use crate::output::plural;
@@ -134,7 +138,12 @@ async fn fetch(client: &Client, file: &Path) -> Result<(BackupInfo, u64), Failur
 }
 
 /// `meetpoint restore`.
-pub(crate) async fn restore_file(mut args: RestoreArgs) -> Result<(), Failure> {
+pub(crate) async fn restore_file(mut args: RestoreArgs, settings: &[Setting]) -> Result<(), Failure> {
+    if !args.verify {
+        let is_flag = settings.iter().any(|setting| setting.name == "data" && setting.origin == Origin::Flag);
+        args.data = destination(&args.data, is_flag)?;
+    }
+
     let mut stop = Stop::new()?;
     let mut piped = None;
     if args.file == Path::new(PIPE) {
@@ -150,6 +159,24 @@ pub(crate) async fn restore_file(mut args: RestoreArgs) -> Result<(), Failure> {
     let outcome = restore_from(&args, &mut stop).await;
     drop(piped);
     outcome
+}
+
+/// Returns the directory in which the server will look for the restored data.
+fn destination(data: &Path, is_flag: bool) -> Result<PathBuf, Failure> {
+    // Outside the image, the settings of the server may not be those of this command.
+    let Some(volume) = container::volume() else { return Ok(locate_data(data)) };
+    if is_flag && !data.canonicalize().is_ok_and(|data| data == volume) {
+        return Ok(locate_data(data));
+    }
+
+    if let Some(server) = container::Server::find() {
+        return Ok(server.data);
+    }
+
+    let settings = config::of_environment().map_err(Failure::usage)?;
+    let configured =
+        settings.iter().find(|setting| setting.name == "data").and_then(|data| data.values.first());
+    Ok(locate_data(configured.map_or(data, Path::new)))
 }
 
 async fn read_pipe() -> io::Result<AtomicFile> {
@@ -182,9 +209,11 @@ async fn restore_from(args: &RestoreArgs, stop: &mut Stop) -> Result<(), Failure
         signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted; nothing was changed")),
     };
     drop(progress);
-    let (data, info) = (args.data.display(), &restored.info);
+    let absolute = std::path::absolute(&args.data).unwrap_or_else(|_| args.data.clone());
+    let data = absolute.display();
+    let info = &restored.info;
     let mut result = describe(info);
-    result["data"] = json!(data.to_string());
+    result["data"] = json!(args.data.display().to_string());
     result["kept"] = json!(restored.kept.as_ref().map(|kept| kept.display().to_string()));
     print(args.json, &result, || {
         let further = match &restored.kept {

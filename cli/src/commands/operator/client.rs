@@ -23,7 +23,8 @@ use tokio_tungstenite::{WebSocketStream, client_async, tungstenite};
 use super::answer::parse;
 use super::problem::Problem;
 use crate::args::ServerArgs;
-use crate::commands::local_server::{DEFAULT_SERVER, LocalServer};
+use crate::commands::local_server::container::{self, AdminToken};
+use crate::commands::local_server::{DEFAULT_SERVER, LocalServer, data_file, is_in_default_data};
 use crate::exit::Failure;
 
 /// Timeout of a call. The server's own limit is shorter.
@@ -66,9 +67,10 @@ struct Page {
 impl Client {
     /// Reads the token that the call needs.
     pub(crate) fn new(args: &ServerArgs, access: Access) -> Result<Self, Failure> {
+        let admin_token_file = data_file(&args.admin_token_file);
         let token_file = match (access, &args.viewer_token_file) {
             (Access::Public | Access::Read, Some(file)) => file,
-            _ => &args.admin_token_file,
+            _ => &admin_token_file,
         };
         let local = if args.server.is_none() { LocalServer::find(token_file) } else { None };
         let url = args.server.clone().or_else(|| local.as_ref().map(LocalServer::url));
@@ -80,16 +82,14 @@ impl Client {
         let token = match (access, &args.viewer_token_file) {
             (Access::Public, _) => None,
             (Access::Read, Some(file)) => Some(read_token("--viewer-token-file", file)?),
-            (Access::Read, None) | (Access::Change, _) => {
-                Some(read_token("--admin-token-file", &args.admin_token_file)?)
-            }
+            (Access::Read, None) | (Access::Change, _) => Some(admin_token(&args.admin_token_file)?),
         };
 
         let recorded = local.and_then(|local| local.pin());
         let pins = match args.fingerprint {
             Some(fingerprint) => Pins::of_server(&[fingerprint], None),
             // These are only found for an address of this machine, which is not a remote seed.
-            None => own_fingerprint(&server, &args.admin_token_file).or(recorded).into_iter().collect(),
+            None => own_fingerprint(&server, &admin_token_file).or(recorded).into_iter().collect(),
         };
         Ok(Self { server, pins, insecure_http: args.insecure_http, token })
     }
@@ -331,6 +331,18 @@ fn is_at_own_address(server: &ServerUrl) -> bool {
 
 fn ip_of(server: &ServerUrl) -> Option<IpAddr> {
     server.authority().parse().ok().map(|addr: SocketAddr| addr.ip())
+}
+
+/// Reads the admin token. Unless `file` was set, the settings of this container's server come first.
+fn admin_token(file: &Path) -> Result<Token, Failure> {
+    let server = if is_in_default_data(file) { container::Server::find() } else { None };
+    match server.and_then(|server| server.admin_token()) {
+        Some(AdminToken::Value(secret)) => {
+            Ok(Token { text: secret.reveal().to_owned(), file: "--admin-token".into() })
+        }
+        Some(AdminToken::File(file)) => read_token("--admin-token-file", &file),
+        None => read_token("--admin-token-file", &data_file(file)),
+    }
 }
 
 fn read_token(flag: &str, file: &Path) -> Result<Token, Failure> {

@@ -3,20 +3,33 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use meetpoint_server::{Origin, Setting, locate_data};
 use serde_json::json;
 
 use super::client::{Access, Client};
 use crate::args::{HealthcheckArgs, ServerArgs};
+use crate::commands::local_server::container;
 use crate::exit::Failure;
 use crate::output;
 
 /// `meetpoint healthcheck`.
-pub(crate) async fn healthcheck(args: HealthcheckArgs) -> Result<(), Failure> {
+pub(crate) async fn healthcheck(mut args: HealthcheckArgs, settings: &[Setting]) -> Result<(), Failure> {
+    // The server's flags take precedence over the variables that it shares with this command.
+    let is_flag =
+        |name: &str| settings.iter().any(|setting| setting.name == name && setting.origin == Origin::Flag);
+    if !is_flag("http")
+        && !is_flag("data")
+        && let Some(server) = container::Server::find()
+    {
+        args.http = None;
+        args.data = server.data;
+    }
+
     let server = args.server.or_else(|| args.http.map(|http| format!("http://{}", reachable(http))));
     let server = ServerArgs {
         server,
         // The request has no token. The path locates the server's address and fingerprint.
-        admin_token_file: args.data.join("admin-token"),
+        admin_token_file: locate_data(&args.data).join("admin-token"),
         viewer_token_file: None,
         fingerprint: args.fingerprint,
         insecure_http: args.insecure_http,

@@ -10,6 +10,7 @@ use super::client::{Access, Client};
 use super::node::RemovedNodes;
 use super::{PAGE_SIZE, api_tokens, or_dash, show, show_answer};
 use crate::args::{ApiRole, ClusterArgs, TokensArgs, TokensCommand};
+use crate::commands::local_server::data_file;
 use crate::exit::Failure;
 use crate::output::plural;
 use crate::output::table::Table;
@@ -71,7 +72,7 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
         }
         TokensCommand::Revoke { at, with_nodes, id } => revoke(&at, with_nodes, &id).await?,
         TokensCommand::RotateAdmin { server, overlap } => {
-            let file = server.admin_token_file.clone();
+            let file = data_file(&server.admin_token_file);
             api_tokens::rotate(&server, ApiRole::Admin, &overlap, Some(&file)).await?;
         }
         TokensCommand::RotateViewer { server, overlap } => {

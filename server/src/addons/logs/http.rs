@@ -28,8 +28,9 @@ use self::views::{LogPage, LogSettings, LogView};
 use crate::http::App;
 use crate::http::control::polling_sessions;
 use crate::http::middleware::boxed_handler::routes;
-use crate::http::middleware::extract::{Admin, Body, PageQuery, Path, Query, Reader};
+use crate::http::middleware::extract::{Admin, PageQuery, Path, Query, Reader};
 use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::replacement::Replacement;
 use crate::http::middleware::route_groups::{BulkRoutes, Routes};
 use crate::service::Actor;
 use crate::util::clock::UnixMs;
@@ -117,8 +118,9 @@ async fn put(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, log)): Path<(String, String)>,
-    Body(settings): Body<LogSettings>,
+    replacement: Replacement<LogSettings, LogView>,
 ) -> Result<Json<LogView>, Problem> {
+    let settings = LogSettings::of(replacement)?;
     operate(&app, actor, &cluster, Change::Configure { log: log.clone(), settings: settings.into() }).await?;
     get(Reader, State(app), Path((cluster, log))).await
 }

@@ -14,8 +14,9 @@ use super::publishing::{Published, unix_ms};
 use super::store::{Grant, PublisherRow};
 use crate::http::App;
 use crate::http::middleware::boxed_handler::routes;
-use crate::http::middleware::extract::{Admin, Body, Path, Reader, whole};
+use crate::http::middleware::extract::{Admin, Path, Reader, whole};
 use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::replacement::Replacement;
 use crate::http::middleware::route_groups::Routes;
 use crate::service::ServiceError;
 use crate::util::clock::UnixMs;
@@ -28,7 +29,7 @@ const MAX_PATTERNS: usize = 24;
 pub(crate) fn routes() -> Routes {
     let api = OpenApiRouter::new()
         .routes(routes!(publishers))
-        .routes(routes!(allow, deny))
+        .routes(routes!(publisher, allow, deny))
         .routes(routes!(publications))
         .routes(routes!(release));
     let upgrades = Router::new().route(&tunnel_path("{cluster}"), routing::get(tunnel::upgrade));
@@ -210,6 +211,20 @@ async fn publishers(
     Ok(Json(PublisherList { items: rows.map(PublisherView::from).collect() }))
 }
 
+/// Get the permission of a node or join token to publish
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/publishers/{publisher}", tag = "publishing", operation_id = "get_publisher", security(("viewer" = []), ("admin" = [])),
+    params(("publisher" = String, Path, description = "A node name or ID, or `token:` followed by the ID of a join token", example = "alice")),
+    responses((status = OK, body = PublisherView, description = "The grant"))
+)]
+async fn publisher(
+    _: Reader,
+    State(app): State<App>,
+    Path((cluster, publisher)): Path<(String, String)>,
+) -> Result<Json<PublisherView>, Problem> {
+    Ok(Json(app.service.publisher(&cluster, &publisher).await?.into()))
+}
+
 /// Allow a node or join token to publish services
 ///
 /// A grant for a join token applies to all nodes that joined with that token. A grant for an
@@ -227,7 +242,7 @@ async fn allow(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, publisher)): Path<(String, String)>,
-    Body(body): Body<NewPublisher>,
+    Replacement { body, .. }: Replacement<NewPublisher, PublisherView>,
 ) -> Result<Json<PublisherView>, Problem> {
     let (grant, service) = (body.try_into()?, app.service.clone());
     let change =

@@ -21,6 +21,13 @@ impl Service {
         Ok(self.store().timed(store::publishers(self.store().reads())).await?)
     }
 
+    /// Returns the grant of a node or join token. `word` is the node's name or ID, or `token:ID`.
+    pub(crate) async fn publisher(&self, cluster: &str, word: &str) -> Result<PublisherRow, ServiceError> {
+        let wanted = (self.cluster(cluster)?.id, self.grant_subject(cluster, word).await?);
+        let mut rows = self.publishers().await?.into_iter();
+        rows.find(|row| (row.cluster, row.subject) == wanted).ok_or(ServiceError::UnknownPublisher)
+    }
+
     /// Lets a node publish, or all nodes of a join token. `word` is the node's name or id, or `token:ID`.
     pub(crate) async fn allow_publisher(
         &self,

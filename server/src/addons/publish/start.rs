@@ -36,6 +36,11 @@ impl IngressSockets {
         Ok(Self { sockets, given: given.transpose()?.map(Arc::new) })
     }
 
+    /// Returns the addresses that [`Self::open`] binds, each with the flag that sets it.
+    pub(crate) fn listeners(config: &ServeConfig) -> Vec<(&'static str, SocketAddr)> {
+        config.public.iter().flat_map(PublicSockets::addrs).map(|(flag, _, addr)| (flag, addr)).collect()
+    }
+
     /// The bound addresses for HTTPS and for plain HTTP.
     pub(crate) fn addrs(&self) -> [Option<SocketAddr>; 2] {
         [Entrypoint::Https, Entrypoint::Http].map(|entrypoint| self.sockets.addr(entrypoint))

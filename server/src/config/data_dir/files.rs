@@ -22,6 +22,9 @@ pub(crate) const BLOCKS_FOLDER: &str = "blocks";
 /// The folder of logs and kept messages.
 pub(crate) const LOGS_FOLDER: &str = "entries";
 
+/// The settings with which the server was last started.
+pub(crate) const LAST_START: &str = "last-start";
+
 /// The join token that the server has made.
 pub(crate) const JOIN_TOKEN: &str = "join-token";
 /// The secret of time-limited relay credentials.

@@ -96,6 +96,7 @@ pub(super) fn check(path: &Path, is_written: bool) -> Result<(), DataError> {
 
 /// Details that the system's error lacks: the owner of a file that this process may not use, or the link that is broken. Else empty.
 pub(crate) fn details_of(path: &Path, error: &io::Error) -> String {
+    let path = &super::absolute(path);
     if error.kind() == io::ErrorKind::NotFound
         && let Some((link, target)) = broken_link(path)
     {
@@ -128,7 +129,8 @@ pub(super) fn remedy(path: &Path, error: &io::Error) -> String {
     } else {
         let folder = if meta.is_dir() { seen } else { seen.parent().unwrap_or(seen) };
         format!(
-            "run Meetpoint as the owner, or run `chown -R {uid}:{gid} {}`",
+            "run Meetpoint as the owner, or run `chown -R {uid}:{gid} {}` (for a directory that is mounted \
+             into a container, use its path on the host)",
             meetpoint_proto::shell::path(folder)
         )
     };

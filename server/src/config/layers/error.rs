@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use meetpoint_io::text_file::is_wrong_path;
 use thiserror::Error;
 
+use crate::config::data_dir::details_of;
+
 /// Flags, environment and file together are refused. Nothing was changed.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -13,7 +15,7 @@ pub enum LayerError {
     #[error(transparent)]
     Usage(#[from] clap::Error),
     /// The file can't be read.
-    #[error("--config {}: {source}", path.display())]
+    #[error("--config {}: {source}{}", path.display(), details_of(path, source))]
     Read {
         /// The file.
         path: PathBuf,

@@ -7,8 +7,9 @@ use meetpoint_proto::text::{is_service_link, unquote};
 use crate::util::nearest::nearest;
 
 const PREFIX: &str = "MEETPOINT_";
-/// The variables of message handlers, examples, install scripts and compose files.
-const OF_OTHER_PROGRAMS: [&str; 6] = ["FROM", "URL", "INSTALL_DIR", "CONTAINER", "IMAGE", "STOP_GRACE"];
+/// The variables of message handlers, examples, install scripts, the image and compose files.
+const OF_OTHER_PROGRAMS: [&str; 7] =
+    ["FROM", "URL", "INSTALL_DIR", "CONTAINER", "IMAGE", "STOP_GRACE", "VOLUME"];
 /// The variables of the project's test scripts.
 const OF_DEVELOPMENT: [&str; 9] =
     ["BINARY", "DOC", "FUZZ_RUNS", "LAB", "PYTHON", "SKIPPED", "SYSTEMS", "TEST_ELECTION_MS", "UPDATE"];

@@ -97,6 +97,7 @@ impl FromRequestParts<App> for Watcher {
         let query = axum::extract::Query::<WatchQuery>::try_from_uri(&parts.uri);
         let ticket = query.ok().and_then(|query| query.0.ticket);
         let Some(ticket) = ticket.filter(|_| wants_socket(&parts.headers)) else { return Err(denied) };
+        app.access.admin_networks.check(&parts.extensions).map_err(Denied::into_response)?;
         match app.access.streams.tickets.redeem(Instant::now(), &ticket) {
             Some(token) if app.keys.api_tokens.holds(UnixMs::now(), token) => {
                 scopes::authorize(app, parts, token).await.map_err(Denied::into_response)?;

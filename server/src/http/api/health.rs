@@ -127,10 +127,7 @@ pub(crate) fn check_disk_answers(troubles: &Troubles) -> Result<(), Problem> {
 
 pub(crate) fn check_not_draining(drain: &Drain) -> Result<(), Problem> {
     if drain.is_on() {
-        return Err(Problem::new(
-            ProblemCode::NotReady,
-            "the server is draining and is not accepting new nodes",
-        ));
+        return Err(Problem::new(ProblemCode::NotReady, "the server is draining and is about to exit"));
     }
     Ok(())
 }

@@ -410,8 +410,8 @@ pub(crate) async fn rename(
     view(&app, &cluster, &id).await
 }
 
-/// The owner and tags to assign to a node. Omitted fields are cleared.
-#[derive(Deserialize, ToSchema)]
+/// The owner and tags of a node. In a request, omitted fields are cleared.
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeAttributes {
     /// The node's owner. At most 255 characters if all of them are ASCII, and at most 63 otherwise.
@@ -421,6 +421,20 @@ pub(crate) struct NodeAttributes {
     #[serde(default)]
     #[schema(max_items = 16)]
     tags: Vec<Tag>,
+}
+
+/// Get a node's owner and tags
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/nodes/{id}/attributes", tag = "nodes", operation_id = "get_node_attributes", security(("viewer" = []), ("admin" = [])),
+    responses((status = OK, body = NodeAttributes, description = "The node's owner and tags"))
+)]
+pub(crate) async fn get_attributes(
+    _: Reader,
+    State(app): State<App>,
+    Path((cluster, id)): Path<(String, String)>,
+) -> Result<Json<NodeAttributes>, Problem> {
+    let Json(node) = view(&app, &cluster, &id).await?;
+    Ok(Json(NodeAttributes { owner: node.owner, tags: node.tags.into_iter().map(Tag).collect() }))
 }
 
 /// Set a node's owner and tags

@@ -29,6 +29,7 @@ use utoipa::ToSchema;
 use crate::http::App;
 use crate::http::middleware::extract::{Admin, Body, Path, Query, Reader};
 use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::replacement::Replacement;
 use crate::seeds::relays::{DOWN, Relay, state_name};
 use crate::service::{NewSeed, SignedRegistration};
 use crate::store::seeds::{Placement, SeedRow};
@@ -40,6 +41,10 @@ use query::DryRunQuery;
 /// The warning returned when an operator changes a seed configured with `--seed`.
 const FLAG_SEED_WARNING: &str = "this seed is configured with --seed, so the change will be reverted at the \
                                  next restart unless you also update that flag";
+
+/// The hint for a body that is not a registration, which is most likely an operator's.
+const REGISTRATION_HINT: &str = "to add a seed, send its host and port with PUT to \
+                                 /v1/clusters/{cluster}/seeds/{name}; POST is only for servers that register themselves";
 
 /// A seed: a rendezvous server that is registered as an entry point to a cluster.
 #[derive(Serialize, ToSchema)]
@@ -56,7 +61,7 @@ pub(crate) struct SeedView {
     /// Whether the seed is considered publicly reachable.
     public: bool,
     /// How the seed was registered: with a command-line flag (`flag`), by an operator (`operator`)
-    /// or by the seed itself (`self`).
+    /// or by the seed itself (`self`). Changing a flag's seed with PUT makes it the operator's.
     #[schema(example = "operator")]
     origin: &'static str,
     /// Whether an operator has approved the seed. Only approved seeds affect the cluster's
@@ -242,7 +247,7 @@ impl SeedView {
 
 impl SeedChanged {
     fn new(app: &App, cluster: &str, row: SeedRow, effect: SeedEffect, dry_run: bool) -> Self {
-        let warning = app.service.is_flag_seed(&row).then_some(FLAG_SEED_WARNING);
+        let warning = app.service.is_configured_seed(&row).then_some(FLAG_SEED_WARNING);
         Self { seed: SeedView::new(app, cluster, row), warning, dry_run, effect }
     }
 }
@@ -299,7 +304,7 @@ pub(crate) async fn put(
     State(app): State<App>,
     Path((cluster, name)): Path<(String, String)>,
     Query(DryRunQuery { dry_run }): Query<DryRunQuery>,
-    Body(body): Body<SeedBody>,
+    Replacement { body, .. }: Replacement<SeedBody, SeedView>,
 ) -> Result<(StatusCode, Json<SeedChanged>), Problem> {
     let new = NewSeed {
         addr: seed_addr(&name, &body.host, body.port)?,
@@ -384,6 +389,9 @@ pub(crate) async fn remove(
 
 /// Register the calling server as a seed
 ///
+/// Only servers call this operation. To add a seed yourself, use
+/// `PUT /v1/clusters/{cluster}/seeds/{name}`.
+///
 /// No admin token is required, because the request is signed with the server's seed key and a join
 /// token. The cluster does not rely on the new seed until an operator approves it.
 #[utoipa::path(
@@ -398,8 +406,9 @@ pub(crate) async fn register(
     State(app): State<App>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Path(cluster): Path<String>,
-    Body(body): Body<RegistrationBody>,
+    body: Result<Body<RegistrationBody>, Problem>,
 ) -> Result<(StatusCode, Json<SeedView>), Response> {
+    let Body(body) = body.map_err(|problem| problem.with_hint(REGISTRATION_HINT).into_response())?;
     app.access.unauthenticated.pass(Instant::now(), source.ip())?;
 
     let audience = app.keys.seed_identity.public_key();
@@ -450,6 +459,10 @@ pub(crate) fn seed_addr(name: &str, host: &str, port: u16) -> Result<SeedAddr, P
     // The port is a separate field, so an IPv6 address is accepted without brackets.
     let host = match host.parse::<Ipv6Addr>() {
         Ok(ip) => Host::Ip(ip.into()),
+        Err(_) if host.contains([':', '/']) && !host.ends_with(']') => {
+            let reason = "must be an IP address or DNS name without a scheme or port; set the port in `port`";
+            return Err(invalid("host", &reason));
+        }
         Err(_) => host.parse().map_err(|error| invalid("host", &error))?,
     };
 

@@ -4,10 +4,10 @@
 pub(crate) mod history;
 pub(crate) mod metrics;
 pub(crate) mod operations;
+mod warnings;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use axum::Json;
 use axum::extract::State;
@@ -19,8 +19,7 @@ use crate::http::App;
 use crate::http::middleware::problem::Problem;
 use crate::http::state::process_summary::ProcessSummary;
 use crate::relay::ListenAddrs;
-use crate::service::DEFAULT_CLUSTER;
-use crate::types::warning::{CapacityWarning, Warning};
+use crate::types::warning::Warning;
 use crate::util::clock::UnixMs;
 
 /// The server's status.
@@ -121,17 +120,7 @@ pub(crate) async fn status(State(app): State<App>, process: ProcessSummary) -> R
         cluster.nodes_present = present;
     }
     let effective = app.service.cache().effective_here();
-    let started = UnixMs(UnixMs::now().0.saturating_sub_unsigned(process.uptime_ms));
-    let mut warnings = warnings(&app, started);
-    let (suspicions, nodes) =
-        app.broker.query(|broker| (broker.suspicions(Instant::now()), broker.member_count())).await?;
-    if effective == EffectiveNetwork::Private && !is_turn_only(&app, nodes).await? {
-        warnings.insert(0, StatusWarning::from(&private_only(&app)));
-    }
-    warnings.extend(app.service.leftover_token_warning().await.as_ref().map(StatusWarning::from));
-    let near_limits = CapacityWarning::find(nodes, app.access.max_nodes);
-    warnings.extend(near_limits.map(|limit| StatusWarning::from(&Warning::Capacity(limit))));
-    warnings.extend(suspicions.into_iter().map(|found| StatusWarning::from(&Warning::Suspected(found))));
+    let warnings = warnings::current(&app).await?.iter().map(StatusWarning::from).collect();
     Ok(Json(Status {
         version: process.version,
         effective: effective.as_str(),
@@ -163,56 +152,6 @@ fn clusters(app: &App) -> BTreeMap<ClusterName, ClusterStatus> {
             )
         };
     all.map(status).collect()
-}
-
-/// Returns `true` if the server is set up for TURN clients, and no node is online or was rejected.
-async fn is_turn_only(app: &App, nodes: usize) -> Result<bool, Problem> {
-    if nodes > 0 || !app.controls.reloader().config().may_be_turn_only() {
-        return Ok(false);
-    }
-
-    let cluster = app.service.cluster(DEFAULT_CLUSTER)?;
-    Ok(app.broker.query(move |broker| broker.refused_after(&cluster.name, None).next().is_none()).await?)
-}
-
-const fn is_private_only(warning: &Warning) -> bool {
-    matches!(warning, Warning::PrivateOnly { .. })
-}
-
-fn private_only(app: &App) -> Warning {
-    let at_start = app.diagnostics.start_warnings.iter().find(|warning| is_private_only(warning));
-    at_start.cloned().unwrap_or(Warning::PrivateOnly { no_seed: false })
-}
-
-/// Returns the warnings from the start that still apply, and those that were noticed since.
-fn warnings(app: &App, started: UnixMs) -> Vec<StatusWarning> {
-    let at_start = app.diagnostics.start_warnings.iter();
-    let at_start =
-        at_start.filter(|warning| !is_private_only(warning) && !has_resolved_since(app, warning, started));
-    let plain = app.diagnostics.plain.is_seen().then_some(&Warning::PlainHttp);
-    let damage = app.service.registry_fault().map(|fault| Warning::RegistryDamaged(fault.to_owned()));
-    let troubles = app.raft_group.troubles.of_all.lock().clone();
-    let found: Vec<Warning> = damage
-        .into_iter()
-        .chain(app.raft_group.leaderless_since.map(|_| Warning::NoLeader))
-        .chain(troubles.into_iter().map(|(name, trouble)| Warning::Server(name, trouble)))
-        .chain(app.raft_group.list().iter().filter_map(|server| app.raft_group.lag_warning(server)))
-        .chain(app.access.gate.proxies.warning())
-        .chain(app.keys.identity.warnings(UnixMs::now()))
-        .chain(app.keys.api_tokens.warnings())
-        .chain(app.service.issuer_warnings())
-        .chain(app.service.scoped_token_warning(UnixMs::now()))
-        .chain(app.stun.addresses.faults())
-        .chain(crate::http::state::missing_relay::warnings(app))
-        .collect();
-    at_start.chain(plain).chain(&found).map(StatusWarning::from).collect()
-}
-
-/// Returns `true` for an `unresolved_seed` warning if the seed has been verified since startup.
-fn has_resolved_since(app: &App, warning: &Warning, started: UnixMs) -> bool {
-    let Warning::UnresolvedSeed(seed) = warning else { return false };
-    let seed = app.service.seed(DEFAULT_CLUSTER, seed.name.as_str());
-    seed.is_ok_and(|seed| seed.verified_ms >= Some(started.0))
 }
 
 impl From<&Warning> for StatusWarning {

@@ -213,6 +213,8 @@ pub(crate) enum Denied {
     Unauthorized(&'static str),
     /// The request's token does not allow the operation.
     Forbidden(String),
+    /// API tokens are not accepted from the client's address.
+    Network(String),
 }
 
 impl FromRequestParts<App> for Admin {
@@ -272,6 +274,7 @@ impl IntoResponse for Denied {
         let detail = match self {
             Self::Unauthorized(detail) => detail,
             Self::Forbidden(detail) => return Problem::new(ProblemCode::Forbidden, detail).into_response(),
+            Self::Network(detail) => return Problem::new(ProblemCode::AdminNetwork, detail).into_response(),
         };
         let mut response = Problem::new(ProblemCode::Unauthorized, detail).into_response();
         debug_assert_eq!(response.status(), StatusCode::UNAUTHORIZED);

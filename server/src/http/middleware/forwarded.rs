@@ -26,6 +26,10 @@ const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 /// Proxy chains are short, but a client can write as many addresses as fit into a request's head.
 const MAX_HOPS: usize = 32;
 
+/// Marks a request that has a forwarding header, but does not come from a trusted proxy.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct UntrustedProxy;
+
 /// Why the client's address is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ForwardedError {
@@ -56,7 +60,7 @@ fn client(
     headers: &HeaderMap,
 ) -> Result<SocketAddr, ForwardedError> {
     if !proxies.has(peer.ip()) {
-        if headers.contains_key(X_FORWARDED_FOR) || headers.contains_key(FORWARDED) {
+        if is_forwarded(headers) {
             proxies.note_unnamed(peer.ip());
         }
         return Ok(peer);
@@ -69,6 +73,10 @@ fn client(
         (Some(a), Some(b)) if a.ip() == b.ip() => Ok(if a.port() == 0 { b } else { a }),
         (Some(_), Some(_)) => Err(ForwardedError::Contradiction),
     }
+}
+
+fn is_forwarded(headers: &HeaderMap) -> bool {
+    headers.contains_key(X_FORWARDED_FOR) || headers.contains_key(FORWARDED)
 }
 
 /// The client of a trusted proxy by X-Forwarded-For alone. `None` if that header is malformed.
@@ -179,6 +187,9 @@ pub(crate) async fn resolve(
 ) -> Response {
     match client(&proxies, addr::unmap(peer), request.headers()) {
         Ok(client) => {
+            if !proxies.has(peer.ip()) && is_forwarded(request.headers()) {
+                request.extensions_mut().insert(UntrustedProxy);
+            }
             request.extensions_mut().insert(ConnectInfo(client));
             next.run(request).await
         }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::{CACHE_CONTROL, RETRY_AFTER};
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::wire::CONTROL_PATH;
@@ -137,7 +137,7 @@ pub(crate) async fn rest(
     if UNLIMITED_PATHS.contains(&request.uri().path()) || is_session(request.uri().path()) {
         return next.run(request).await;
     }
-    match app.access.rest.count(Instant::now(), key(&app, client, request.headers())) {
+    match app.access.rest.count(Instant::now(), key(&app, client, &request)) {
         Verdict::Pass { remaining, reset } => {
             let mut response = next.run(request).await;
             app.access.rest.tell(&mut response, remaining, reset);
@@ -158,8 +158,9 @@ pub(crate) async fn rest(
 }
 
 /// The principal that a request is counted for: by a valid token, else by its source address.
-fn key(app: &App, client: SocketAddr, headers: &HeaderMap) -> Key {
-    let Ok(token) = bearer(headers) else { return Key::source(client.ip()) };
+fn key(app: &App, client: SocketAddr, request: &Request) -> Key {
+    let presented = app.access.admin_networks.check(request.extensions()).and(bearer(request.headers()));
+    let Ok(token) = presented else { return Key::source(client.ip()) };
     let Some(token) = app.keys.api_tokens.verify(UnixMs::now(), token) else {
         return Key::source(client.ip());
     };

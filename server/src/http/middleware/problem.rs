@@ -63,6 +63,11 @@ impl Problem {
         }
     }
 
+    /// Replaces the general hint of the code with a more specific one.
+    pub(crate) fn with_hint(self, hint: &'static str) -> Self {
+        Self { hint, ..self }
+    }
+
     /// Attaches the results of the readiness checks.
     pub(crate) fn checks(self, checks: Vec<Check>) -> Self {
         Self { checks, ..self }

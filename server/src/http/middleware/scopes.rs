@@ -30,6 +30,8 @@ const BEYOND_CLUSTER: &str = "the token is restricted to one cluster and cannot 
 
 /// Verifies a token, and that it may use the request's route.
 pub(crate) async fn admit(app: &App, parts: &mut Parts, presented: &str) -> Result<VerifiedToken, Denied> {
+    app.access.admin_networks.check(&parts.extensions)?;
+
     let now = UnixMs::now();
     let token = app.keys.api_tokens.verify(now, presented).ok_or(UNKNOWN)?;
     app.service.note_scoped_token_use(now, token.digest());

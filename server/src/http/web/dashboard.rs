@@ -67,9 +67,13 @@ files! {
     "/dashboard/app.js" = "app.js", SCRIPT, REVALIDATE;
     "/dashboard/charts.js" = "charts.js", SCRIPT, REVALIDATE;
     "/dashboard/dialog.js" = "dialog.js", SCRIPT, REVALIDATE;
+    "/dashboard/docs/page.js" = "docs/page.js", SCRIPT, REVALIDATE;
+    "/dashboard/docs/style.css" = "docs/style.css", SHEET, REVALIDATE;
+    "/dashboard/docs/views.js" = "docs/views.js", SCRIPT, REVALIDATE;
     "/dashboard/dom.js" = "dom.js", SCRIPT, REVALIDATE;
     "/dashboard/graph.js" = "graph.js", SCRIPT, REVALIDATE;
     "/dashboard/parts.js" = "parts.js", SCRIPT, REVALIDATE;
+    "/dashboard/remedies.js" = "remedies.js", SCRIPT, REVALIDATE;
     "/dashboard/store.js" = "store.js", SCRIPT, REVALIDATE;
     "/dashboard/table.js" = "table.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/access.js" = "actions/access.js", SCRIPT, REVALIDATE;

@@ -6,20 +6,23 @@ mod alternatives;
 pub(crate) mod binary;
 mod complete;
 mod path_parameters;
+mod read_only;
 mod share;
+mod views;
 
 use std::sync::OnceLock;
 
 use axum::Router;
+use axum::extract::Request;
 use axum::http::HeaderValue;
 use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION};
-use axum::middleware::{from_fn, map_response};
-use axum::response::Response;
+use axum::middleware::{Next, from_fn, map_response};
+use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
 use tower_http::set_header::SetResponseHeaderLayer;
 use utoipa::OpenApi;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
-use utoipa_swagger_ui::{Config, SwaggerUi};
+use utoipa_swagger_ui::SwaggerUi;
 
 use super::path_item::operations;
 use crate::http::App;
@@ -28,8 +31,8 @@ use crate::http::middleware::problem::Problem;
 use crate::http::middleware::scopes;
 
 const CONTRACT_PATH: &str = "/openapi.yaml";
-/// [`CONTRACT_PATH`] as seen from `/docs/`.
-const CONTRACT_FROM_UI: &str = "../openapi.yaml";
+/// The page that starts Swagger UI. Its scripts are served with those of the dashboard.
+const PAGE: &str = include_str!("../../../dashboard/docs/index.html");
 /// The events' contract. It is written by hand, and a test compares it with the server.
 #[cfg(not(packaged))]
 const EVENTS_CONTRACT: &str = include_str!("../../../../asyncapi.yaml");
@@ -53,6 +56,12 @@ static CONTRACT: OnceLock<String> = OnceLock::new();
     ),
     tags(
         (
+            name = "status",
+            description = "Check the server status, reload the configuration, or drain the server. The \
+                 status requires no authentication and contains no addresses."
+        ),
+        (name = "clusters", description = "Manage clusters and their network types."),
+        (
             name = "seeds",
             description = "Manage seeds, the addresses that nodes connect to. Adding a public seed makes a \
                  DYNAMIC cluster public."
@@ -62,7 +71,6 @@ static CONTRACT: OnceLock<String> = OnceLock::new();
             description = "Manage registered nodes, see which are online, and inspect the paths between \
                  them."
         ),
-        (name = "clusters", description = "Manage clusters and their network types."),
         (name = "join-tokens", description = "Manage the tokens that nodes use to join a cluster."),
         (
             name = "access",
@@ -76,11 +84,6 @@ static CONTRACT: OnceLock<String> = OnceLock::new();
         (
             name = "events",
             description = "Subscribe to server events. The event types are described in `/asyncapi.yaml`."
-        ),
-        (
-            name = "status",
-            description = "Check the server status, reload the configuration, or drain the server. The \
-                 status requires no authentication and contains no addresses."
         ),
         (name = "health", description = "Health probes. No authentication is required."),
         (
@@ -155,8 +158,10 @@ pub(crate) fn complete(contract: &mut utoipa::openapi::OpenApi) {
     scopes::describe(contract);
     alternatives::describe(contract);
     complete::complete(contract);
+    read_only::describe(contract);
     share::share(contract);
     drop_unused_tags(contract);
+    views::describe(contract);
 }
 
 /// Removes the tags of the add-ons that this build lacks.
@@ -179,21 +184,23 @@ pub(crate) fn routes() -> Router<App> {
     let media_type = [(CONTENT_TYPE, HeaderValue::from_static("application/yaml"))];
     let contract = || CONTRACT.get_or_init(crate::http::contract).as_str();
     let events = (media_type.clone(), EVENTS_CONTRACT);
-    let config = Config::new([CONTRACT_FROM_UI])
-        .validator_url("none")
-        .display_request_duration(true)
-        .use_base_layout()
-        .doc_expansion("none")
-        .default_models_expand_depth(0)
-        .filter(true);
     let policy = HeaderValue::from_static(UI_POLICY);
     // Swagger UI's files are compiled in with gzip.
-    Router::from(SwaggerUi::new("/docs").config(config))
+    Router::from(SwaggerUi::new("/docs"))
         .layer(from_fn(decompress_unless_accepted))
+        .layer(from_fn(replace_page))
         .layer(map_response(make_redirect_relative))
         .layer(SetResponseHeaderLayer::if_not_present(CONTENT_SECURITY_POLICY, policy))
         .route(CONTRACT_PATH, get(move || std::future::ready((media_type, contract()))))
         .route("/asyncapi.yaml", get(move || std::future::ready(events)))
+}
+
+/// Serves our page instead of the one that Swagger UI includes.
+async fn replace_page(request: Request, next: Next) -> Response {
+    if request.method().is_safe() && matches!(request.uri().path(), "/docs/" | "/docs/index.html") {
+        return Html(PAGE).into_response();
+    }
+    next.run(request).await
 }
 
 /// Makes Swagger UI's only redirect, from `/docs` to `/docs/`, relative, for proxies that add a path prefix.

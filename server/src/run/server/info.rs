@@ -61,7 +61,7 @@ impl Info {
         config: &ServeConfig,
         sockets: &Sockets,
         decision: &NetworkDecision,
-        cluster: Established,
+        cluster: &Established,
         identity: &Identity,
         join_token: Option<JoinToken>,
         new_admin_token: Option<Secret>,
@@ -102,12 +102,12 @@ fn warnings(
     config: &ServeConfig,
     sockets: &Sockets,
     verdict: &Verdict,
-    Established { effective, returned }: Established,
+    Established { effective, returned, .. }: &Established,
     token_usable: bool,
 ) -> Vec<Warning> {
     let mut warnings = Vec::new();
     warnings.extend(sockets.listen_addrs.missing.iter().cloned());
-    let is_public = effective == EffectiveNetwork::Public;
+    let is_public = *effective == EffectiveNetwork::Public;
     if !is_public && config.development_key.is_none() && !config.may_be_turn_only() {
         warnings.push(Warning::PrivateOnly { no_seed: config.seeds.is_empty() });
     }
@@ -115,7 +115,7 @@ fn warnings(
         warnings.push(Warning::OpenJoin);
     }
     warnings.extend(verdict.unresolved.iter().cloned().map(Warning::UnresolvedSeed));
-    warnings.extend(returned.into_iter().map(Warning::SeedReturned));
+    warnings.extend(returned.iter().cloned().map(Warning::SeedReturned));
     if verdict.own.is_none() {
         warnings.push(Warning::NotASeed);
     }

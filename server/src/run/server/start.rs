@@ -3,6 +3,7 @@
 //! These steps determine the cluster's network type, register the cluster and its seeds, and build
 //! the settings for each component.
 
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use tracing::info;
 
 use super::StartError;
 use super::sockets::Sockets;
-use crate::config::data_dir::{DataDir, check_files, files};
+use crate::config::data_dir::{DataDir, check_files, files, is_unfinished};
 use crate::config::secrets;
 use crate::config::token_history::{self, TokenHistory};
 use crate::config::{ConfigError, RegisterWith, Secret, ServeConfig};
@@ -28,7 +29,8 @@ use crate::seeds::{self, LocalAddrs, Verdict};
 use crate::service::api_tokens::ApiTokens;
 use crate::service::broker_channel::BrokerHandle;
 use crate::service::{
-    self, Action, Actor, DEFAULT_CLUSTER, Established, Service, ServiceContext, ServiceError, StartToken,
+    self, Action, Actor, ConfiguredSeeds, DEFAULT_CLUSTER, Established, Service, ServiceContext,
+    ServiceError, StartToken,
 };
 use crate::service::{relay_keys, restore};
 use crate::store::{self, Store};
@@ -36,13 +38,29 @@ use crate::util::clock::UnixMs;
 use crate::util::random;
 
 /// The advice for a damaged registry.
-const DAMAGE_ADVICE: &str = "restore a backup with `meetpoint restore --force FILE` (use `meetpoint \
+pub(super) const DAMAGE_ADVICE: &str = "restore a backup with `meetpoint restore --force FILE` (use `meetpoint \
      backup` to back up a running server safely)";
 
 /// The network type of the cluster `default`, and the rules' verdict on the seeds of the flags.
 pub(super) struct NetworkDecision {
     pub(super) kind: ClusterNetwork,
     pub(super) verdict: Verdict,
+}
+
+impl NetworkDecision {
+    fn configured_seeds(&self, config: &ServeConfig) -> ConfiguredSeeds {
+        match &self.verdict.seeds[..] {
+            [loopback] if config.seeds.is_empty() => ConfiguredSeeds::Absent {
+                loopback: loopback.clone(),
+                needs_relay: if config.relay.is_some() || config.is_relay_off {
+                    Some(false)
+                } else {
+                    config.admit_relayed
+                },
+            },
+            listed => ConfiguredSeeds::Listed(listed.to_vec()),
+        }
+    }
 }
 
 /// The given seed that is this server.
@@ -52,11 +70,17 @@ pub(super) fn own_seed<'a>(config: &'a ServeConfig, verdict: &Verdict) -> Option
 
 /// Checks that the data directory is intact, and does not belong to one of several servers.
 pub(super) async fn check_data(data: &Path) -> Result<(), StartError> {
-    if data.join(files::RAFT_FOLDER).exists() {
-        return Err(ConfigError::OneOfSeveral(data.into()).into());
-    }
+    check_standalone(data)?;
     prepare_files(data)?;
     Ok(store::check_at_start(&data.join(files::REGISTRY), DAMAGE_ADVICE).await?)
+}
+
+/// Checks that the data directory does not belong to a replicated server.
+pub(super) fn check_standalone(data: &Path) -> Result<(), ConfigError> {
+    if data.join(files::RAFT_FOLDER).exists() {
+        return Err(ConfigError::OneOfSeveral(data.into()));
+    }
+    Ok(())
 }
 
 /// Checks that the files are accessible, and completes an interrupted restore. This must precede
@@ -68,8 +92,19 @@ pub(crate) fn prepare_files(data: &Path) -> Result<(), StartError> {
 
 /// Decides the cluster's type, and derives its effective type from the seeds. The type in an existing
 /// registry takes precedence, and a conflicting flag is an error.
-pub(super) async fn decide(config: &ServeConfig, sockets: &Sockets) -> Result<NetworkDecision, StartError> {
+pub(super) async fn decide(
+    config: &ServeConfig,
+    http: SocketAddr,
+    external_ip: Option<IpAddr>,
+) -> Result<NetworkDecision, StartError> {
     let stored = stored_kind(config).await?;
+    // A new registry beside the old tokens would accept those that had been revoked. A replicated
+    // server gets its registry from the others.
+    let has_run = config.data.join(files::LAST_START).exists();
+    if stored.is_none() && has_run && config.raft.is_none() && !is_unfinished(&config.data) {
+        return Err(ConfigError::RegistryLost(config.data.clone()).into());
+    }
+
     let kind = match (config.cluster_network_type, stored) {
         (Some(given), Some(stored)) if given != stored => {
             let data = config.data.clone();
@@ -78,9 +113,9 @@ pub(super) async fn decide(config: &ServeConfig, sockets: &Sockets) -> Result<Ne
         (given, stored) => stored.or(given).unwrap_or(ClusterNetwork::Dynamic),
     };
     check_public_host(config).await?;
-    let seeds = seeds::resolve(config, sockets.http_addr.port()).await;
+    let seeds = seeds::resolve(config, http.port()).await;
     let machine = machine_ips();
-    let local = LocalAddrs { http: sockets.http_addr, external_ip: sockets.external(), machine: &machine };
+    let local = LocalAddrs { http, external_ip, machine: &machine };
     let verdict = seeds::validate(kind, config, &seeds, &local)?;
     if config.register_with.is_some() && (config.seeds.is_empty() || verdict.own.is_none()) {
         return Err(ConfigError::RegisterWhom { is_final: config.seeds.is_empty() }.into());
@@ -140,16 +175,16 @@ pub(super) async fn establish(
     now: UnixMs,
     decision: &NetworkDecision,
 ) -> Result<Established, StartError> {
-    let (kind, verdict) = (decision.kind, &decision.verdict);
+    let kind = decision.kind;
     let name = DEFAULT_CLUSTER.parse().map_err(|_| ServiceError::UnknownCluster)?;
-    let seeds = verdict.seeds.clone();
+    let seeds = decision.configured_seeds(config);
     let key = match &config.development_key {
         Some(key) => key.to_bytes(),
         None => random::bytes()?,
     };
 
-    let established = service::establish_cluster(store, now, name, kind, key, seeds).await;
-    service::establish_others(store, now, &verdict.seeds).await?;
+    let established = service::establish_cluster(store, now, name, kind, key, seeds.clone()).await;
+    service::establish_others(store, now, &seeds).await?;
     established.map_err(|error| match error {
         ServiceError::ClusterRule(code) => {
             let reason = "this check includes seeds added through the API".to_owned();
@@ -174,7 +209,7 @@ pub(super) fn service_context(
         stun: sockets.listen_addrs.stun_servers(sockets.external()),
         open_join: config.open_join,
         configured_origins: config.allowed_origins.clone(),
-        flag_seeds: decision.verdict.seeds.clone(),
+        configured_seeds: decision.configured_seeds(config),
         foreign_kind: config.foreign_network_type,
         relay_users: relay_keys::no_users(config),
         credential_grace: config.stun_limits.relay.credential_grace,

@@ -200,6 +200,10 @@ pub(super) fn put(
     row.approved = approved;
     row.placement = merge_placement(row.placement, placement);
     row.relay = relay.unwrap_or(row.relay);
+    if row.origin == SeedOrigin::Flag && existing != Some(&row) {
+        // The operator's change must outlast the setting that created the seed.
+        row.origin = SeedOrigin::Operator;
+    }
 
     check_candidate(kind, seeds, &row, ips)?;
     seeds.insert(row.addr.name.clone(), row.clone());

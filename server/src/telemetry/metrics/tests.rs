@@ -46,6 +46,7 @@ fn text(format: Format, metrics: &Metrics) -> String {
             certificate_ends_s: Some(2),
         },
         troubles: Default::default(),
+        warnings: Vec::new(),
     };
     metrics.text(format, &snapshot).unwrap()
 }

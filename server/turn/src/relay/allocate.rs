@@ -152,7 +152,7 @@ impl AllocationTable {
             RequestedPorts::New { .. } => None,
         };
 
-        let share = self.take_share(request, credential.named_user())?;
+        let share = self.take_share(request, holder, credential.named_user())?;
         let params = NewAllocation {
             tuple: request.tuple,
             transport: request.listener.transport,

@@ -172,6 +172,15 @@ pub struct RelayPolicy {
     pub allow: Vec<Cidr>,
     /// Peers that are always forbidden.
     pub deny: Vec<Cidr>,
-    /// The server is about to end: existing allocations go on and are refreshed, and no new ones are made.
-    pub is_draining: bool,
+    /// Set if the server is about to exit. Existing allocations keep working and can be refreshed.
+    pub draining: Option<Draining>,
+}
+
+/// The clients that get no new allocations while a server drains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Draining {
+    /// All clients.
+    All,
+    /// All clients except nodes, which have no other server to use.
+    ExceptNodes,
 }

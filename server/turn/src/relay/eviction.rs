@@ -68,13 +68,19 @@ impl AllocationTable {
     pub(super) fn take_share(
         &mut self,
         request: &Request<'_>,
+        holder: Holder,
         user: Option<&str>,
     ) -> Result<QuotaShare, Quota> {
+        let mut limits = self.limits;
+        if let (Holder::Node(_), Some(limit)) = (holder, self.node_limit) {
+            limits.allocations = limit;
+        }
+
         let now_ns = self.shared.nanos(request.now);
-        match self.quotas.take(user, request.source, now_ns, &self.limits) {
+        match self.quotas.take(user, request.source, now_ns, &limits) {
             Err(Quota::Server) if self.evict_oldest(request.now, None, None) => {
-                let allocations = self.limits.allocations.saturating_add(MAX_OVERDRAFT);
-                self.quotas.take(user, request.source, now_ns, &RelayLimits { allocations, ..self.limits })
+                let allocations = limits.allocations.saturating_add(MAX_OVERDRAFT);
+                self.quotas.take(user, request.source, now_ns, &RelayLimits { allocations, ..limits })
             }
             share => share,
         }

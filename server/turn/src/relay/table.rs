@@ -31,7 +31,8 @@ use crate::relay::shared_ports::Router;
 use crate::relay::slab::{Key, Slab};
 use crate::relay::usage::Ledger;
 use crate::relay::{
-    Addresses, AllocationId, AllocationInfo, RelayConfig, RelayId, RelayLimits, RelayPolicy, SharedRelay,
+    Addresses, AllocationId, AllocationInfo, Draining, RelayConfig, RelayId, RelayLimits, RelayPolicy,
+    SharedRelay,
 };
 use crate::shared::{ShardId, Shared};
 
@@ -82,6 +83,8 @@ pub(crate) struct AllocationTable {
     pub(super) uncounted_evictions: u64,
     /// Can be changed while the server runs.
     pub(super) limits: RelayLimits,
+    /// The limit on allocations that still applies to nodes while the server drains, if any.
+    pub(super) node_limit: Option<u32>,
     pub(super) meters: Meters,
     pub(super) ports: Ports,
     pub(super) rules: PeerRules,
@@ -121,6 +124,7 @@ impl AllocationTable {
             idle: Arc::clone(&relay.idle),
             uncounted_evictions: 0,
             limits: *relay.quotas.limits(),
+            node_limit: None,
             meters: Meters::new(relay.quotas.limits(), Prepaid::default()),
             ports: Ports::new(shard, Arc::clone(&relay.ports)),
             rules: relay.rules.clone(),
@@ -146,8 +150,9 @@ impl AllocationTable {
     /// Uses this policy from now on. Nothing that was granted is taken back: a permission for a peer that is denied now is
     /// not renewed, and so ends within five minutes.
     pub(crate) fn set_policy(&mut self, policy: RelayPolicy) {
-        let RelayPolicy { mut limits, allow, deny, is_draining } = policy;
-        if is_draining {
+        let RelayPolicy { mut limits, allow, deny, draining } = policy;
+        self.node_limit = (draining == Some(Draining::ExceptNodes)).then_some(limits.allocations);
+        if draining.is_some() {
             // A limit of 0 means draining, and can't be configured: see `Quota::Draining`.
             limits.allocations = 0;
         }

@@ -11,7 +11,7 @@ const OTHER: &str = "30.0.0.2:7000";
 
 fn tell(turn: &mut TurnRig, change: impl FnOnce(&mut RelayPolicy)) {
     let limits = RelayLimits::default();
-    let mut policy = RelayPolicy { limits, allow: Vec::new(), deny: Vec::new(), is_draining: false };
+    let mut policy = RelayPolicy { limits, allow: Vec::new(), deny: Vec::new(), draining: None };
     change(&mut policy);
     turn.rig.server.handle(turn.rig.now, Input::Policy(Box::new(policy)));
 }
@@ -52,11 +52,17 @@ fn draining_relay_refreshes_but_grants_no_allocation() {
     let mut turn = turn();
     let alice = turn.client("alice", "20.0.0.1:40000");
     turn.allocate(&alice);
-    tell(&mut turn, |policy| policy.is_draining = true);
+    tell(&mut turn, |policy| policy.draining = Some(meetpoint_turn::Draining::All));
     assert_eq!(allocates(&mut turn, "bob", "20.0.0.2:40000"), Some(508));
     assert_eq!(turn.refresh(&alice, 600), None);
     assert_eq!(turn.permit(&alice, PEER), None);
     assert!(turn.send(&alice, PEER, b"on").is_some());
+
+    let node = meetpoint_turn::node_user(&meetpoint_proto::PresenceId::from_bytes([7; 16]));
+    assert_eq!(allocates(&mut turn, &node, "20.0.0.3:40000"), Some(508));
+    tell(&mut turn, |policy| policy.draining = Some(meetpoint_turn::Draining::ExceptNodes));
+    assert_eq!(allocates(&mut turn, &node, "20.0.0.3:40001"), None);
+    assert_eq!(allocates(&mut turn, "bob", "20.0.0.2:40001"), Some(508));
 }
 
 /// New clients are relayed at the new address. Existing clients still reach each other at the old one.

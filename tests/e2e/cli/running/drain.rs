@@ -40,7 +40,7 @@ async fn first_sigterm_drains_until_no_client_is_left() {
     assert_eq!(is_ready(&home).0, 200);
 
     home.signal(Signal::SIGTERM);
-    home.logs("draining: rejecting new nodes");
+    home.logs("draining: ");
     let moved = said(&mut alice, "joined");
     assert!(
         moved["server"].as_str().is_some_and(|server| server.contains(&away.http.to_string())),
@@ -64,7 +64,7 @@ async fn first_sigterm_drains_until_no_client_is_left() {
     held.release().await;
     let status = home.process.wait(STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(status.code(), Some(0), "{}", home.process.output());
-    assert_eq!(home.log("drain complete; all nodes have disconnected").len(), 1, "{}", home.process.output());
+    assert_eq!(home.log("drain complete").len(), 1, "{}", home.process.output());
 }
 
 /// A node that knows no other server stays. Checks the exit code and the duration.
@@ -77,7 +77,7 @@ async fn check(drain_timeout: &str, signals: usize, at_least: Duration, says: &s
     held.allocate().await;
     let begun = Instant::now();
     server.signal(Signal::SIGTERM);
-    server.logs("draining: rejecting new nodes");
+    server.logs("draining: ");
     for _ in 1..signals {
         server.signal(Signal::SIGTERM);
     }

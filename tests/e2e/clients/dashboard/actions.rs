@@ -163,7 +163,8 @@ fn manages_seeds(admin: &mut Operator, server: &Server) {
     admin.is_told("Seed second added.", &["seed.put default/second"]);
     assert_eq!(admin.find("seeds", "name", "second")["port"], second.http.port());
     assert_eq!(admin.find("seeds", "name", "second")["region"], "eu");
-    admin.sees("section[aria-label=Servers]", "single, server:0");
+    admin.sees("section[aria-label=Server]", "server Open");
+    assert_eq!(admin.page.eval("/Lag|Leader|single/.test(document.querySelector('main').innerText)"), false);
 
     server.operate_here("PATCH", &format!("{CLUSTER}/seeds/second"), r#"{"approved":false}"#);
     admin.new_entries();

@@ -4,21 +4,23 @@
 use serde_json::{Value, json};
 
 use super::cdp::Page;
-use super::{DESKTOP, has_browser, pictures, server, token};
+use super::{DESKTOP, PHONE, check_width, has_browser, pictures, server, token};
 
 /// One call of each kind, with its status: read, read a page, read a stream, create, update, delete.
-const SAMPLE_CALLS: [(&str, &str, u16); 6] = [
-    ("status", "GET /v1/status", 200),
-    ("nodes", "GET /v1/clusters/{cluster}/nodes", 200),
-    ("events", "GET /v1/events", 200),
-    ("join-tokens", "POST /v1/clusters/{cluster}/join-tokens", 201),
-    ("clusters", "PATCH /v1/clusters/{cluster}", 200),
-    ("seeds", "DELETE /v1/clusters/{cluster}/seeds/{name}", 404),
+const SAMPLE_CALLS: [(&str, u16); 6] = [
+    ("GET /v1/status", 200),
+    ("GET /v1/clusters/{cluster}/nodes", 200),
+    ("GET /v1/events", 200),
+    ("POST /v1/clusters/{cluster}/join-tokens", 201),
+    ("PATCH /v1/clusters/{cluster}", 200),
+    ("DELETE /v1/clusters/{cluster}/seeds/{name}", 404),
 ];
 /// The longest summary that fits beside its path.
 const MAX_SUMMARY_CHARS: usize = 60;
 /// The names of the groups that the page shows.
 const GROUPS: &str = "[...document.querySelectorAll('.opblock-tag')].map((group) => group.dataset.tag)";
+/// The number of operations that the page shows.
+const OPERATIONS: &str = "document.querySelectorAll('.opblock').length";
 
 /// Sends every call of the page's contract with its examples; the call that stops the server comes last. Returns each call with its
 /// actual and its allowed statuses.
@@ -47,9 +49,23 @@ pub(super) fn open(page: &mut Page, origin: &str) {
     page.until(&format!("{GROUPS}.length > 0"));
 }
 
+/// Follows the link with this text in the introduction.
+fn follow(page: &mut Page, text: &str) {
+    page.click(&format!(
+        "[...document.querySelectorAll('.info a')].find((link) => link.innerText === {text:?})"
+    ));
+}
+
+/// Replaces the text in the search field.
+fn search(page: &mut Page, text: &str) {
+    page.click("document.querySelector('.toolbar input')");
+    page.eval("document.querySelector('.toolbar input').select()");
+    page.write(text);
+}
+
 /// Enters the admin token.
 pub(super) fn authorize(page: &mut Page, admin_token: &str) {
-    page.click("document.querySelector('.btn.authorize')");
+    follow(page, "Authorize");
     page.click("document.querySelector('.auth-container input')");
     page.write(admin_token);
     page.click("document.querySelector('.auth-btn-wrapper .authorize')");
@@ -57,32 +73,51 @@ pub(super) fn authorize(page: &mut Page, admin_token: &str) {
     page.click("document.querySelector('.btn-done')");
 }
 
-/// Sends a call of a closed group by the page's own buttons, with `body` in place of the example. Returns the status and the body shown.
-pub(super) fn try_call(page: &mut Page, group: &str, call: &str, body: Option<&Value>) -> (u16, String) {
+/// Finds a call by its method and path, and sends it with `body` in place of the example. Returns the status and the body shown.
+pub(super) fn try_call(page: &mut Page, call: &str, body: Option<&Value>) -> (u16, String) {
     let (method, path) = call.split_once(' ').expect("a method and a path");
     let block = format!(".opblock-{}:has([data-path={path:?}])", method.to_lowercase());
+
+    search(page, call);
+    page.click(&format!("document.querySelector('{block} .opblock-summary-control')"));
+    execute(page, &block, body)
+}
+
+/// Follows the link of a first step, and sends its operation with `body` in place of the example.
+pub(super) fn try_step(page: &mut Page, link: &str, body: Option<&Value>) -> (u16, String) {
+    follow(page, link);
+    page.until("document.activeElement.closest('.opblock.is-open')");
+    let id = page.eval("document.activeElement.closest('.opblock').id");
+    execute(page, &format!("#{}", id.as_str().expect("an ID")), body)
+}
+
+/// Sends an open operation by its buttons, and closes it.
+fn execute(page: &mut Page, block: &str, body: Option<&Value>) -> (u16, String) {
     let part = |selector: &str| format!("document.querySelector('{block} {selector}')");
-    let heading = format!("document.querySelector('.opblock-tag[data-tag={group:?}]')");
-    page.click(&heading);
-    page.click(&part(".opblock-summary-control"));
-    page.click(&part(".try-out__btn"));
+
+    // Swagger UI shows the buttons before it has filled in the examples.
+    let fields = format!("[...document.querySelectorAll('{block} :is(tr:has(.required) input, textarea)')]");
+    page.until(&format!("{} && {fields}.every((field) => field.value)", part(".responses-table")));
     if let Some(body) = body {
         page.click(&part("textarea"));
         page.eval(&format!("{}.select()", part("textarea")));
         page.write(&body.to_string());
     }
+
     page.click(&part(".btn.execute"));
     let status = part(".live-responses-table .response .response-col_status");
     page.until(&status);
     let shown = page
         .eval(&format!("[parseInt({status}.innerText), {}.innerText]", part(".live-responses-table pre")));
-    page.click(&heading);
+
+    page.click(&part(".btn-clear"));
+    page.click(&part(".opblock-summary-control"));
     serde_json::from_value(shown).expect("a status and a text")
 }
 
 #[test]
-fn the_documentation_begins_with_the_first_steps_and_closed_groups() {
-    if !has_browser("the_documentation_begins_with_the_first_steps_and_closed_groups") {
+fn the_documentation_opens_with_the_essentials_and_offers_the_rest() {
+    if !has_browser("the_documentation_opens_with_the_essentials_and_offers_the_rest") {
         return;
     }
     let (server, _dir) = server();
@@ -91,18 +126,31 @@ fn the_documentation_begins_with_the_first_steps_and_closed_groups() {
     open(&mut page, &origin);
     page.picture(&pictures().join("docs.png"));
     assert_eq!(page.eval("document.querySelector('.info .renderedMarkdown h2')?.innerText"), "Start here");
-    assert_eq!(page.eval("document.querySelector('.info .renderedMarkdown a').href"), format!("{origin}/"));
-    assert_eq!(page.eval("document.querySelectorAll('.opblock').length"), 0);
-    assert_eq!(page.eval(&format!("{GROUPS}.slice(0, 3)")), json!(["seeds", "nodes", "clusters"]));
-    let height = page.eval("document.body.scrollHeight").as_u64().expect("pixels");
-    assert!(height < u64::from(3 * DESKTOP.1), "{height}");
+    assert_eq!(page.eval(GROUPS), json!(["status", "clusters", "seeds", "nodes", "paths", "join-tokens"]));
+    assert_eq!(page.eval(&format!("{OPERATIONS} === ui.specSelectors.specJson().toJS()['x-views'].essentials.flatMap((group) => group.operations).length")), true);
 
-    page.click("document.querySelector('.operation-filter-input')");
-    page.write("seed");
-    page.until(&format!("{GROUPS}.join() === 'seeds'"));
-    page.click("document.querySelector('.opblock-tag')");
-    page.until("document.querySelector('#operations-seeds-put_seed')");
-    page.picture(&pictures().join("docs-seeds.png"));
+    page.click("document.querySelectorAll('.toolbar button')[2]");
+    page.until(&format!("{GROUPS}.includes('blocks') && !{GROUPS}.includes('seeds')"));
+
+    // The whole API contains each operation once.
+    page.click("document.querySelectorAll('.toolbar button')[1]");
+    page.until(&format!("{GROUPS}.at(-1) === 'internal' && {OPERATIONS} === 0"));
+    page.eval("document.querySelectorAll('.opblock-tag').forEach((group) => group.click())");
+    page.until(&format!("{OPERATIONS} === ui.specSelectors.operations().size"));
+
+    for (text, id) in
+        [("quota", "relay-put_relay_quota"), ("Seed", "seeds-put_seed"), ("LOCK OUT", "access-put_lockout")]
+    {
+        search(&mut page, text);
+        page.until(&format!("document.getElementById('operations-{id}') && !{GROUPS}.includes('health')"));
+    }
+
+    page.go("about:blank");
+    page.emulate(PHONE, "light");
+    page.go(&format!("{origin}/docs/#/relay/put_relay_quota"));
+    page.until("document.querySelector('#operations-relay-put_relay_quota.is-open textarea')");
+    check_width(&mut page, "an open operation");
+    page.picture(&pictures().join("docs-phone.png"));
 }
 
 #[test]
@@ -136,8 +184,8 @@ fn the_documentation_tries_every_call() {
     let admin = token(&server, "admin-token");
     open(&mut page, &origin);
     authorize(&mut page, &admin);
-    for (group, call, status) in SAMPLE_CALLS {
-        assert_eq!(try_call(&mut page, group, call, None).0, status, "{call}");
+    for (call, status) in SAMPLE_CALLS {
+        assert_eq!(try_call(&mut page, call, None).0, status, "{call}");
     }
     let answers = page.eval(&format!("({SEND_ALL_SCRIPT})({admin:?})"));
     let answers = answers.as_array().expect("a list");

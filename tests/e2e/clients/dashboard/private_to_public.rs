@@ -6,8 +6,10 @@
 mod program;
 
 use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS, SERVER_ADDRS_V6};
+use meetpoint_test_support::binary::STEP_TIMEOUT;
 use meetpoint_test_support::command::shell;
 use meetpoint_test_support::lab::lab_or_skip;
+use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
 use serde_json::{Value, json};
 
 use super::cdp::Page;
@@ -62,10 +64,16 @@ fn check(test: &str, setup: Setup) {
     bob.expect("the cluster is private");
     alice.expect(&format!("bob echoes, direct at {}:", network.bob.addr()));
 
+    assert_eq!(listed_nodes(&mut page, "List the nodes", "reachability"), ["private_only"; 2]);
+
     register_seed(&mut page, cloud.as_ref());
-    drop(page);
     alice.expect(&format!("observed at {}:", network.alice.public_addr()));
     bob.expect(&format!("observed at {}:", network.bob.public_addr()));
+    poll(STEP_TIMEOUT, POLL_INTERVAL, || {
+        let addresses = listed_nodes(&mut page, "List the nodes again", "public_address");
+        addresses.iter().all(Value::is_string).then_some(()).ok_or_else(|| format!("{addresses:?}"))
+    });
+    drop(page);
 
     let mut carol = Program::start(&network.carol, "carol", &network.public_url, &token, &["alice", "bob"]);
     carol.expect(&format!("alice echoes, direct at {}:", network.alice.public_addr()));
@@ -75,16 +83,23 @@ fn check(test: &str, setup: Setup) {
     alice.expect("bob echoes, direct");
 }
 
+/// Follows a link to the list of nodes, and returns one field of each node.
+fn listed_nodes(page: &mut Page, link: &str, field: &str) -> Vec<Value> {
+    let (_, shown) = docs::try_step(page, link, None);
+    let list: Value = serde_json::from_str(&shown).expect("JSON");
+    list["items"].as_array().expect("nodes").iter().map(|node| node[field].clone()).collect()
+}
+
 /// Registers the public machine as a seed: by its address, or by an invitation that `cloud` runs.
 fn register_seed(page: &mut Page, cloud: Option<&Engine>) {
     let host = SERVER_ADDRS[0];
-    let (call, body) = match cloud {
-        None => ("PUT /v1/clusters/{cluster}/seeds/{name}", json!({ "host": host, "port": 8080 })),
+    let (status, answer) = match cloud {
+        None => docs::try_step(page, "Register a seed", Some(&json!({ "host": host, "port": 8080 }))),
         Some(_) => {
-            ("POST /v1/clusters/{cluster}/seeds/invitations", json!({ "name": "cloud", "host": host }))
+            let body = json!({ "name": "cloud", "host": host });
+            docs::try_call(page, "POST /v1/clusters/{cluster}/seeds/invitations", Some(&body))
         }
     };
-    let (status, answer) = docs::try_call(page, "seeds", call, Some(&body));
     assert_eq!(status, 201, "{answer}");
     if let Some(cloud) = cloud {
         let answer: Value = serde_json::from_str(&answer).expect("JSON");

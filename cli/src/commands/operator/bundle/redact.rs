@@ -8,6 +8,7 @@ use std::path::Path;
 
 use crate::args::ServerArgs;
 use crate::commands::config;
+use crate::commands::local_server::data_file;
 
 /// Replaces a secret.
 const REDACTED: &str = "(redacted)";
@@ -38,10 +39,11 @@ impl Redactor {
             let text = read_text(path).unwrap_or_default();
             known.extend(text.lines().map(|line| line.trim().to_owned()));
         };
-        read(&server.admin_token_file);
+        let admin_token_file = data_file(&server.admin_token_file);
+        read(&admin_token_file);
         server.viewer_token_file.iter().for_each(|file| read(file));
         for name in FILES {
-            read(&server.admin_token_file.with_file_name(name));
+            read(&admin_token_file.with_file_name(name));
         }
         Self::of(known)
     }

@@ -7,9 +7,10 @@ use utoipa::ToSchema;
 
 use crate::http::middleware::extract::whole;
 use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::replacement::Replacement;
 
 /// The settings of a log. By default, a log retains all entries.
-#[derive(Serialize, Deserialize, ToSchema)]
+#[derive(Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct LogSettings {
     /// The maximum age of an entry in milliseconds. Older entries are removed, even if a consumer
@@ -37,6 +38,24 @@ pub(super) struct LogSettings {
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 3155760000000_u64)]
     id_window_ms: Option<u64>,
+}
+
+impl LogSettings {
+    /// Returns the settings of a PUT request. The response of GET contains them in `settings`.
+    pub(super) fn of(
+        Replacement { body, mut read_only, .. }: Replacement<Self, LogView>,
+    ) -> Result<Self, Problem> {
+        let invalid = |detail: String| Problem::new(ProblemCode::Invalid, detail);
+        match read_only.remove("settings") {
+            None => Ok(body),
+            Some(_) if body != Self::default() => {
+                Err(invalid("settings: put all settings inside this field, or omit it".to_owned()))
+            }
+            Some(nested) => {
+                serde_json::from_value(nested).map_err(|error| invalid(format!("settings: {error}")))
+            }
+        }
+    }
 }
 
 impl From<LogSettings> for Settings {

@@ -36,12 +36,6 @@ pub(crate) struct PublicSockets {
 impl PublicSockets {
     pub(crate) fn bind(settings: Option<&PublicSettings>) -> Result<Self, ConfigError> {
         let Some(settings) = settings else { return Ok(Self::default()) };
-        let https = settings.https.map(|addr| ("--public-https", Entrypoint::Https, addr));
-        let http = settings.http.map(|addr| ("--public-http", Entrypoint::Http, addr));
-        let ports =
-            settings.ports.iter().flat_map(|range| range.first..=range.last).filter_map(NonZeroU16::new);
-        let ports =
-            ports.map(|port| ("--public-ports", Entrypoint::Port(port), (settings.ip(), port.get()).into()));
         let bind = |(flag, entrypoint, mut addr): (_, _, SocketAddr)| {
             if addr.ip().is_unspecified() && !has_ipv6() {
                 addr.set_ip(Ipv4Addr::UNSPECIFIED.into());
@@ -53,8 +47,21 @@ impl PublicSockets {
                 source,
             })
         };
-        let listeners = https.into_iter().chain(http).chain(ports).map(bind).collect::<Result<_, _>>()?;
+        let listeners = Self::addrs(settings).map(bind).collect::<Result<_, _>>()?;
         Ok(Self { listeners: Arc::new(listeners), proxy: settings.proxy })
+    }
+
+    /// Returns the flag, the purpose and the address of each listener.
+    pub(crate) fn addrs(
+        settings: &PublicSettings,
+    ) -> impl Iterator<Item = (&'static str, Entrypoint, SocketAddr)> {
+        let https = settings.https.map(|addr| ("--public-https", Entrypoint::Https, addr));
+        let http = settings.http.map(|addr| ("--public-http", Entrypoint::Http, addr));
+        let ports =
+            settings.ports.iter().flat_map(|range| range.first..=range.last).filter_map(NonZeroU16::new);
+        let ports =
+            ports.map(|port| ("--public-ports", Entrypoint::Port(port), (settings.ip(), port.get()).into()));
+        https.into_iter().chain(http).chain(ports)
     }
 
     /// Whether a proxy ends TLS, and so has the certificates.

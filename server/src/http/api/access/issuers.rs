@@ -10,8 +10,9 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::http::App;
-use crate::http::middleware::extract::{Admin, Body, Path, Reader};
+use crate::http::middleware::extract::{Admin, Path, Reader};
 use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::replacement::Replacement;
 use crate::service::passes::keys;
 use crate::service::passes::provider::{self, FetchError};
 use crate::service::{Cluster, Issuer, ServiceError};
@@ -151,7 +152,13 @@ impl IssuerView {
 }
 
 impl NewIssuer {
-    fn check(&self, cluster: &Cluster, name: &str) -> Result<IssuerRow, String> {
+    /// Validates the issuer. If the body has no source of keys, the issuer gets `kept_keys`.
+    fn check(
+        &self,
+        cluster: &Cluster,
+        name: &str,
+        kept_keys: Option<&[IssuerKey]>,
+    ) -> Result<IssuerRow, String> {
         name.parse::<NodeName>().map_err(|error| format!("name: {error}"))?;
         let audience = self.audience.clone().unwrap_or_else(|| default_audience(&cluster.name));
         let mut row = IssuerRow {
@@ -180,6 +187,7 @@ impl NewIssuer {
                 row.oidc_url =
                     Some(provider::discovery_url(url).map_err(|why| format!("oidc_url: {why}"))?.into());
             }
+            (None, None, None, None) if let Some(keys) = kept_keys => row.keys = keys.to_vec(),
             _ => {
                 return Err(
                     "exactly one of `public_key`, `jwks`, `jwks_url` and `oidc_url` must be set".to_owned()
@@ -300,11 +308,28 @@ pub(crate) async fn list(
     Ok(Json(IssuerList { items: own.map(|known| IssuerView::new(known, &all)).collect() }))
 }
 
+/// Get an issuer
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/issuers/{name}", tag = "access", operation_id = "get_issuer", security(("viewer" = []), ("admin" = [])),
+    responses((status = OK, body = IssuerView, description = "The issuer"))
+)]
+pub(crate) async fn get(
+    _: Reader,
+    State(app): State<App>,
+    Path((cluster, name)): Path<(String, String)>,
+) -> Result<Json<IssuerView>, Problem> {
+    let cluster = app.service.cluster(&cluster)?;
+    let all = app.service.issuers();
+    let known = all.iter().find(|known| known.row.cluster == cluster.id && known.row.name == name);
+    Ok(Json(IssuerView::new(known.ok_or(ServiceError::UnknownIssuer)?, &all)))
+}
+
 /// Create or replace an issuer
 ///
 /// Nodes that have already joined stay connected until their passes (JWTs) expire. To rotate a key,
 /// configure both the old and the new key until all passes signed with the old key have expired.
 /// Omitted settings return to their defaults, and `warnings` lists those that changed as a result.
+/// If you send back the response of `GET`, the issuer keeps its configured keys.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/issuers/{name}", tag = "access", operation_id = "put_issuer", security(("admin" = [])),
     request_body = NewIssuer,
@@ -316,15 +341,25 @@ pub(crate) async fn put(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, name)): Path<(String, String)>,
-    Body(body): Body<NewIssuer>,
+    Replacement { mut body, read_only, .. }: Replacement<NewIssuer, IssuerView>,
 ) -> Result<Json<IssuerView>, Problem> {
     let cluster = app.service.cluster(&cluster)?;
+    let is_target = |known: &&Issuer| known.row.cluster == cluster.id && known.row.name == name;
+    let old = app.service.issuers().iter().find(is_target).map(|old| old.row.clone());
+
+    // The response of GET only summarizes the keys, and includes the discovered `jwks_url`.
+    let is_written_back = read_only.contains_key("keys");
+    if is_written_back && body.oidc_url.is_some() {
+        body.jwks_url = None;
+    }
+    let kept_keys =
+        old.as_ref().filter(|old| is_written_back && old.jwks_url.is_none()).map(|old| &old.keys[..]);
+
     let invalid = |detail: String| Problem::new(ProblemCode::Invalid, detail);
-    let mut row = body.check(&cluster, &name).map_err(invalid)?;
+    let mut row = body.check(&cluster, &name, kept_keys).map_err(invalid)?;
     let fetch_error = body.fetch_into(&mut row).await.map_err(invalid)?;
 
-    let is_target = |known: &&Issuer| known.row.cluster == cluster.id && known.row.name == name;
-    let resets = app.service.issuers().iter().find(is_target).map(|old| body.reset_warnings(&old.row, &row));
+    let resets = old.map(|old| body.reset_warnings(&old, &row));
     let ambiguity = ambiguity_warning(&app.service.issuers(), &row);
     app.service.put_issuer(UnixMs::now(), actor, &cluster, row).await?;
 

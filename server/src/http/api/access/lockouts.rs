@@ -52,6 +52,20 @@ pub(crate) async fn list(
     Ok(Json(LockoutPage { items, next }))
 }
 
+/// Get a user's lockout
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/lockouts/{owner}", tag = "access", operation_id = "get_lockout", security(("viewer" = []), ("admin" = [])),
+    responses((status = OK, body = LockoutView, description = "The lockout"))
+)]
+pub(crate) async fn get(
+    _: Reader,
+    State(app): State<App>,
+    Path((cluster, owner)): Path<(String, String)>,
+) -> Result<Json<LockoutView>, Problem> {
+    let since_unix_ms = app.service.locked_out_since(&cluster, &owner).await?;
+    Ok(Json(LockoutView { owner, since_unix_ms }))
+}
+
 /// Lock out a user
 ///
 /// All nodes owned by this user are disconnected immediately and cannot rejoin. The user's relay

@@ -1,7 +1,7 @@
 //! Parsing and validation of the `owner` and `tags` fields in request bodies.
 
 use meetpoint_proto::access::{Attributes, MAX_OWNER_BYTES};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::http::middleware::problem::{Problem, ProblemCode};
@@ -14,9 +14,9 @@ const MAX_ASSIGNED_TAGS: usize = 16;
 
 /// A tag that access rules can use to select nodes. At most 255 characters if all of them are
 /// ASCII, and at most 63 otherwise.
-#[derive(Deserialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[schema(pattern = r"^(?:[ -~]{1,255}|[^\u0000-\u001f\u007f-\u009f]{1,63})$")]
-pub(crate) struct Tag(String);
+pub(crate) struct Tag(pub(super) String);
 
 pub(crate) fn parse(owner: Option<&str>, tags: &[Tag]) -> Result<Attributes, Problem> {
     if tags.len() > MAX_ASSIGNED_TAGS {

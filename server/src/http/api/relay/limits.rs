@@ -8,8 +8,9 @@ use utoipa::ToSchema;
 
 use super::query::UserPath;
 use crate::http::App;
-use crate::http::middleware::extract::{Admin, Body, Caller, PageQuery, Path, Query, Reader, whole};
+use crate::http::middleware::extract::{Admin, Caller, PageQuery, Path, Query, Reader, whole};
 use crate::http::middleware::problem::{Problem, ProblemCode};
+use crate::http::middleware::replacement::Replacement;
 use crate::http::middleware::scopes;
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
@@ -47,6 +48,15 @@ pub(crate) struct RelayQuotaPage {
     next: Option<String>,
 }
 
+/// The revocation of a user's time-limited credentials.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RelayRevocationView {
+    /// The user whose credentials are revoked.
+    user: String,
+    /// Credentials from before this time are rejected, in milliseconds since the Unix epoch.
+    revoked_unix_ms: i64,
+}
+
 impl UserPath {
     fn checked(self) -> Result<String, Problem> {
         if self.user.chars().count() > MAX_USER_LEN {
@@ -75,6 +85,26 @@ pub(crate) async fn list_quotas(
     Ok(Json(RelayQuotaPage { items: items.collect(), next }))
 }
 
+/// Get a user's daily relay quota
+///
+/// Use `*` as the user to get the default quota.
+#[utoipa::path(
+    get, path = "/v1/relay/quotas/{user}", tag = "relay", operation_id = "get_relay_quota", security(("viewer" = []), ("admin" = [])),
+    params(UserPath),
+    responses((status = OK, body = RelayQuotaView, description = "The quota"))
+)]
+pub(crate) async fn get_quota(
+    _: Reader,
+    State(app): State<App>,
+    Path(path): Path<UserPath>,
+) -> Result<Json<RelayQuotaView>, Problem> {
+    let user = path.checked()?;
+    let quota = app.service.relay_quota(&user).await?;
+    let bytes_per_day =
+        quota.ok_or_else(|| Problem::new(ProblemCode::NotSet, "no quota is set for this user"))?;
+    Ok(Json(RelayQuotaView { user, bytes_per_day }))
+}
+
 /// Set a user's daily relay quota
 ///
 /// Use `*` as the user to set the default quota for all users. When a user reaches their quota, all
@@ -93,7 +123,7 @@ pub(crate) async fn put_quota(
     Caller(token): Caller,
     State(app): State<App>,
     Path(path): Path<UserPath>,
-    Body(body): Body<NewRelayQuota>,
+    Replacement { body, .. }: Replacement<NewRelayQuota, RelayQuotaView>,
 ) -> Result<StatusCode, Problem> {
     scopes::confine_relay_user(&app, token, &path.user)?;
     let Some(bytes @ 1..=MAX_BYTES_PER_DAY) = body.bytes_per_day else {
@@ -125,10 +155,27 @@ pub(crate) async fn remove_quota(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// Get the revocation of a user's relay credentials
+#[utoipa::path(
+    get, path = "/v1/relay/revocations/{user}", tag = "relay", operation_id = "get_relay_revocation", security(("viewer" = []), ("admin" = [])),
+    params(UserPath),
+    responses((status = OK, body = RelayRevocationView, description = "The revocation"))
+)]
+pub(crate) async fn get_revocation(
+    _: Reader,
+    State(app): State<App>,
+    Path(path): Path<UserPath>,
+) -> Result<Json<RelayRevocationView>, Problem> {
+    let user = path.checked()?;
+    let revoked = app.service.relay_revocation(&user).await?;
+    let not_revoked = || Problem::new(ProblemCode::NotSet, "this user's credentials are not revoked");
+    Ok(Json(RelayRevocationView { user, revoked_unix_ms: revoked.ok_or_else(not_revoked)? }))
+}
+
 /// Revoke a user's time-limited relay credentials
 ///
 /// Allocations created with these credentials are deleted on all servers. Credentials that the
-/// server issues after the revocation are not affected.
+/// server issues after the revocation are not affected, unless you repeat the request.
 #[utoipa::path(
     put, path = "/v1/relay/revocations/{user}", tag = "relay", operation_id = "revoke_relay_credentials", security(("admin" = [])),
     params(UserPath),

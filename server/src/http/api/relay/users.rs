@@ -8,9 +8,10 @@ use utoipa::ToSchema;
 
 use super::relay;
 use crate::http::App;
-use crate::http::middleware::extract::{Admin, Body, PageQuery, Path, Query, Reader, secret};
+use crate::http::middleware::extract::{Admin, PageQuery, Path, Query, Reader, secret};
 use crate::http::middleware::problem::{Problem, ProblemCode};
-use crate::service::{MAX_PASSWORD_LEN, MIN_PASSWORD_LEN};
+use crate::http::middleware::replacement::Replacement;
+use crate::service::{MAX_PASSWORD_LEN, MIN_PASSWORD_LEN, ServiceError};
 use crate::store::relay::UserRow;
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
@@ -82,10 +83,27 @@ pub(crate) async fn list(
     Ok(Json(UserPage { items: rows.into_iter().map(UserView::from).collect(), next }))
 }
 
+/// Get a static relay user
+#[utoipa::path(
+    get, path = "/v1/relay/users/{name}", tag = "relay", operation_id = "get_relay_user", security(("viewer" = []), ("admin" = [])),
+    params(("name" = String, Path, description = "The user's name")),
+    responses((status = OK, body = UserView, description = "The user, without the password"))
+)]
+pub(crate) async fn get(
+    _: Reader,
+    State(app): State<App>,
+    Path(name): Path<String>,
+) -> Result<Json<UserView>, Problem> {
+    relay(&app)?;
+    let row = app.service.relay_user(&name).await?.ok_or(ServiceError::UnknownRelayUser)?;
+    Ok(Json(row.into()))
+}
+
 /// Create a static relay user or change its password
 ///
 /// The credentials remain valid until the user is removed. The server stores only keys derived from
-/// the password, but these keys are sufficient to authenticate as the user.
+/// the password, but these keys are sufficient to authenticate as the user. If you send back the
+/// response of `GET`, which contains no password, the user keeps the current one.
 #[utoipa::path(
     put, path = "/v1/relay/users/{name}", tag = "relay", operation_id = "put_relay_user", security(("admin" = [])),
     params(("name" = String, Path, pattern = r"^(?!\.{1,2}$)[A-Za-z0-9._+@-]{1,63}$", description = "The user's name: 1 to 63 letters, digits or the characters `._-+@`. Must not be `.` or `..`")),
@@ -99,9 +117,14 @@ pub(crate) async fn put(
     Admin(actor): Admin,
     State(app): State<App>,
     Path(name): Path<String>,
-    Body(body): Body<PutUser>,
+    Replacement { body, read_only, .. }: Replacement<PutUser, UserView>,
 ) -> Result<(StatusCode, Json<PutUserView>), Problem> {
     relay(&app)?;
+    let is_written_back = body.password.is_none() && !read_only.is_empty();
+    if is_written_back && let Some(row) = app.service.relay_user(&name).await? {
+        return Ok((StatusCode::OK, Json(PutUserView { user: row.into(), password: None })));
+    }
+
     app.keys.check_not_raft_secret(body.password.as_deref())?;
     let is_good = |password: &String| {
         // The OpaqueString profile (RFC 8265) leaves these as they are.

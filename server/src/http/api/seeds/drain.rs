@@ -5,9 +5,27 @@ use axum::extract::State;
 
 use super::SeedView;
 use crate::http::App;
-use crate::http::middleware::extract::{Admin, Path};
+use crate::http::middleware::extract::{Admin, Path, Reader};
 use crate::http::middleware::problem::{Problem, ProblemCode};
 use crate::util::clock::UnixMs;
+
+/// Get a seed if it is being drained
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/seeds/{name}/drain", tag = "seeds", operation_id = "get_seed_drain", security(("viewer" = []), ("admin" = [])),
+    params(("name" = String, Path, description = "The seed's name")),
+    responses((status = OK, body = SeedView, description = "The draining seed"))
+)]
+pub(crate) async fn get(
+    _: Reader,
+    State(app): State<App>,
+    Path((cluster, name)): Path<(String, String)>,
+) -> Result<Json<SeedView>, Problem> {
+    let row = app.service.seed(&cluster, &name)?;
+    if !row.is_draining {
+        return Err(Problem::new(ProblemCode::NotSet, "the seed is not being drained"));
+    }
+    Ok(Json(SeedView::new(&app, &cluster, row)))
+}
 
 /// Drain a seed
 ///

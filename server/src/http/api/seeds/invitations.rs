@@ -151,6 +151,7 @@ fn docker_line(invitation: &str, port: Option<u16>) -> String {
 
     format!(
         "docker run --detach --name meetpoint-seed --restart unless-stopped --network host \
+         --log-driver json-file --log-opt max-size=10m --log-opt max-file=5 \
          --read-only --cap-drop ALL --security-opt no-new-privileges \
          --volume meetpoint-seed:/data{health}{user} meetpoint seed {invitation}"
     )

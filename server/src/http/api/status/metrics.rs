@@ -137,6 +137,7 @@ async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, 
             joins_shed: app.controls.gate().joins.shed(),
         },
         troubles: app.raft_group.troubles.clone(),
+        warnings: super::warnings::current(&app).await?,
         of_addons,
     };
     let format = wanted(&headers);

@@ -217,6 +217,7 @@ impl From<ConfigReloadError> for Problem {
     fn from(error: ConfigReloadError) -> Self {
         match error {
             ConfigReloadError::Config(_)
+            | ConfigReloadError::FileReplaced(_)
             | ConfigReloadError::Certificate(_)
             | ConfigReloadError::Token(_) => Self::new(ProblemCode::ConfigRefused, error.to_string()),
             ConfigReloadError::Service(error) => error.into(),

@@ -115,7 +115,7 @@ fn problems(path: &str, operation: &Operation, is_change: bool) -> Vec<ProblemCo
     };
     let mut codes = vec![P::RateLimited, P::Timeout, P::Overloaded, P::Internal];
     let mut add = |holds: bool, more: &[ProblemCode]| codes.extend(more.iter().filter(|_| holds));
-    add(schemes.contains("admin"), &[P::Unauthorized, P::Forbidden]);
+    add(schemes.contains("admin"), &[P::Unauthorized, P::Forbidden, P::AdminNetwork]);
     add(operation.request_body.is_some(), &[P::TooLarge, P::Invalid]);
     add(takes_json(operation), &[P::BadJson, P::UnsupportedMediaType]);
     add(has("limit"), &[P::BadQuery, P::BadLimit, P::BadCursor]);
@@ -154,7 +154,9 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
         | "list_seeds"
         | "list_leases"
         | "list_revocations" => &[P::ForeignCluster],
-        "get_node" | "remove_node" | "end_node_session" => &[P::BadNodeId, P::UnknownNode, P::ForeignCluster],
+        "get_node" | "get_node_attributes" | "remove_node" | "end_node_session" => {
+            &[P::BadNodeId, P::UnknownNode, P::ForeignCluster]
+        }
         "forget_nodes" => &[P::BadQuery, P::ForeignCluster],
         "sync_blocks" => &[P::BadSignature, P::Unauthorized, P::UnknownNode],
         "explain_path" => &[P::UnknownNode],
@@ -198,6 +200,7 @@ fn of_seeds(id: &str) -> &'static [ProblemCode] {
     use ProblemCode as P;
     match id {
         "drain_seed" => &[P::UnknownSeed, P::NotDrainable, P::ForeignCluster],
+        "get_seed_drain" => &[P::UnknownSeed, P::NotSet, P::ForeignCluster],
         "get_seed" | "undrain_seed" => &[P::UnknownSeed, P::ForeignCluster],
         "put_seed" => &[
             P::SeedAddressTaken,
@@ -247,7 +250,9 @@ fn of_publishing(id: &str) -> &'static [ProblemCode] {
     match id {
         "list_publishers" | "list_publications" => &[P::ForeignCluster],
         "put_publisher" => &[P::UnknownNode, P::UnknownToken, P::ClusterFull, P::ForeignCluster],
-        "remove_publisher" => &[P::UnknownNode, P::UnknownToken, P::UnknownPublisher, P::ForeignCluster],
+        "get_publisher" | "remove_publisher" => {
+            &[P::UnknownNode, P::UnknownToken, P::UnknownPublisher, P::ForeignCluster]
+        }
         "release_publication" => &[P::UnknownPublication, P::PublicationInUse, P::ForeignCluster],
         _ => of_admission(id),
     }
@@ -276,7 +281,7 @@ fn of_access(id: &str) -> &'static [ProblemCode] {
     match id {
         "list_issuers" | "check_pass" | "list_lockouts" | "list_rooms" => &[P::ForeignCluster],
         "put_issuer" => &[P::KnownIssuer, P::ClusterFull, P::OlderServers, P::ForeignCluster],
-        "remove_issuer" => &[P::UnknownIssuer, P::ForeignCluster],
+        "get_issuer" | "remove_issuer" => &[P::UnknownIssuer, P::ForeignCluster],
         "get_rules" | "remove_rules" => &[P::NoRules, P::ForeignCluster],
         "put_rules" => &[P::BadQuery, P::OlderServers, P::ForeignCluster],
         "explain_rules" => &[P::BadQuery, P::UnknownNode, P::ForeignCluster],
@@ -287,7 +292,7 @@ fn of_access(id: &str) -> &'static [ProblemCode] {
         "get_room" => &[P::BadQuery, P::Invalid, P::ForeignCluster],
         "close_room" => &[P::BadQuery, P::Invalid, P::OlderServers, P::ForeignCluster],
         "remove_room_member" => &[P::BadNodeId, P::BadQuery, P::Invalid, P::OlderServers, P::ForeignCluster],
-        "remove_lockout" => &[P::UnknownLockout, P::ForeignCluster],
+        "get_lockout" | "remove_lockout" => &[P::UnknownLockout, P::ForeignCluster],
         _ => of_logs(id),
     }
 }
@@ -323,7 +328,8 @@ fn of_relay(id: &str) -> &'static [ProblemCode] {
         "put_relay_quota" | "revoke_relay_credentials" => &[P::Invalid, P::RelayFull, P::OlderServers],
         "remove_relay_quota" | "restore_relay_credentials" => &[P::Invalid],
         "put_relay_user" => &[P::RelayFull, P::RaftSecret],
-        "remove_relay_user" => &[P::UnknownRelayUser],
+        "get_relay_quota" | "get_relay_revocation" => &[P::Invalid, P::NotSet],
+        "get_relay_user" | "remove_relay_user" => &[P::UnknownRelayUser],
         "add_relay_secret" => &[P::KnownRelaySecret, P::RaftSecret, P::RelayFull],
         "drop_relay_secret" => &[P::UnknownRelaySecret, P::CurrentRelaySecret],
         "end_relay_session" => &[P::UnknownRelaySession, P::RelayUnreachable],
