@@ -4,8 +4,8 @@
 #   docker build --file docker/Dockerfile --tag meetpoint .
 #   docker run --rm meetpoint demo --loopback --once
 #
-# For ports, volumes and networking, see docker/compose.yaml and docs/guides/deployment.md. BuildKit
-# is not required.
+# For ports, volumes and networking, see docker/compose.yaml and docs/guides/docker.md. BuildKit is
+# not required.
 #
 # tools/packages/build assembles the release image without a container engine. It reads the image
 # configuration from the last stage of this file.
@@ -25,17 +25,32 @@ WORKDIR /source
 COPY . .
 ENV SQLX_OFFLINE=true CARGO_TARGET_DIR=/target
 
-# Assembles the root file system in /image, including the libraries listed by ldd. nsswitch.conf
-# configures the C library to check /etc/hosts before DNS. The CA certificates are needed by nodes
-# that do not pin a fingerprint. /data is copied separately because it has a different owner.
+# The build must fit into a machine with 4 GB of memory. The two largest crates are split into
+# codegen units, which makes the binary larger, and each job gets 1,600 MiB of the memory that the
+# machine and the container's limit allow.
 #
 # jemalloc aborts if the kernel's pages are larger than those it was built for. ARM kernels use up
 # to 64 KiB, so the page size of the build machine is not a safe default there.
 RUN set -eu; \
+    [ -z "$BINARY" ] || exit 0; \
+    [ "$(uname -m)" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16; \
+    memory_mib=$(($(grep MemAvailable /proc/meminfo | tr -cd 0-9) / 1024)); \
+    for limit in $(grep -shx '[0-9]*' /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes); do \
+        memory_mib=$((limit / 1048576 < memory_mib ? limit / 1048576 : memory_mib)); \
+    done; \
+    jobs=$((memory_mib / 1600 < $(nproc) ? memory_mib / 1600 : $(nproc))); \
+    jobs=$((jobs > 0 ? jobs : 1)); \
+    echo "building with $jobs jobs in $memory_mib MiB of memory"; \
+    cargo rustc --locked --jobs "$jobs" --profile "$PROFILE" --features jemalloc --package meetpoint-cli --bin meetpoint \
+        --config profile.release.package.meetpoint-server.codegen-units=16 \
+        --config profile.release.package.meetpoint-cli.codegen-units=16 \
+        -- -C link-arg=-Wl,-z,pack-relative-relocs
+
+# Assembles the root file system in /image, including the libraries listed by ldd. nsswitch.conf
+# configures the C library to check /etc/hosts before DNS. The CA certificates are needed by nodes
+# that do not pin a fingerprint. /data is copied separately because it has a different owner.
+RUN set -eu; \
     binary=${BINARY:-/target/$PROFILE/meetpoint}; \
-    [ -n "$BINARY" ] || [ "$(uname -m)" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16; \
-    [ -n "$BINARY" ] || cargo rustc --locked --profile "$PROFILE" --features jemalloc --package meetpoint-cli --bin meetpoint \
-        -- -C link-arg=-Wl,-z,pack-relative-relocs; \
     mkdir -p /image/usr/local/bin /image/etc/ssl/certs /empty; \
     mkdir --mode=0775 /empty/data; \
     cp "$binary" /image/usr/local/bin/meetpoint; \
@@ -53,7 +68,7 @@ ARG REVISION=unknown
 LABEL org.opencontainers.image.title="Meetpoint" \
       org.opencontainers.image.description="Self-hosted rendezvous server with STUN, TURN and hole punching, and its command-line tools" \
       org.opencontainers.image.source="https://github.com/meetpoint/meetpoint" \
-      org.opencontainers.image.documentation="https://github.com/meetpoint/meetpoint/blob/main/docs/guides/deployment.md" \
+      org.opencontainers.image.documentation="https://github.com/meetpoint/meetpoint/blob/main/docs/guides/docker.md" \
       org.opencontainers.image.licenses="MIT OR Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
@@ -65,9 +80,11 @@ COPY --from=build --chown=65532:0 /empty/ /
 # A numeric user ID lets orchestrators verify that the container does not run as root.
 USER 65532:65532
 # All files, including temporary ones, are written under /data, so the root file system can be
-# read-only. The data directory stays at its default location, ./meetpoint-data, so that commands
-# like `docker exec NAME meetpoint nodes` can find the tokens.
+# read-only. The data directory is at its default location, ./meetpoint-data.
 ENV PATH=/usr/local/bin TMPDIR=/data
+# Tells commands such as `docker exec NAME meetpoint nodes` that they run in this image, where they
+# use the settings of the server in the same container.
+ENV MEETPOINT_VOLUME=/data
 # The binaries that the server offers for download. Release images include this directory. If it is
 # missing, the server only offers its own executable.
 ENV MEETPOINT_PROGRAMS=/usr/share/meetpoint/programs

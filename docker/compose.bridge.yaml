@@ -1,13 +1,14 @@
 # Runs a public server on a bridge network with published ports. Use this file on a Linux server
 # where host networking is not available.
 #
-#   MEETPOINT_EXTERNAL_IP=203.0.113.10 docker compose --file docker/compose.bridge.yaml up --detach
+#   echo MEETPOINT_EXTERNAL_IP=203.0.113.10 >>docker/.env
+#   docker compose --file docker/compose.bridge.yaml up --detach
 #
 # Replace 203.0.113.10 with this machine's public address, which the server cannot detect from
 # inside the container. Nodes use this address to reach the relay, and setting it makes the cluster
 # public. The server uses port 8080. For port 443 and a trusted certificate, use compose.https.yaml.
 #
-# For a new installation, first set the project name as described in compose.yaml.
+# For a new installation, first create the settings file as described in compose.yaml.
 #
 # This setup has some drawbacks compared to host networking. All relay allocations share four ports
 # (see "Sharing a few ports" in docs/guides/relay.md). The server has a single address, so it relies
@@ -30,16 +31,19 @@ services:
       MEETPOINT_RELAY_IP: 172.30.78.2
       # These ports must be published under the same numbers on the host.
       MEETPOINT_RELAY_SHARED_PORTS: 49152-49155
-      # How long nodes are given to move to another server after `docker compose stop`. Must be less
-      # than stop_grace_period.
+      # How long relayed calls may continue after `docker compose stop`. Must be less than
+      # stop_grace_period.
       MEETPOINT_DRAIN_TIMEOUT: ${MEETPOINT_DRAIN_TIMEOUT:-20s}
       # Repeats the image's default, because listing the variable without a value would unset it.
       MEETPOINT_PROGRAMS: ${MEETPOINT_PROGRAMS:-/usr/share/meetpoint/programs}
-      # All other settings (see docs/reference/configuration.md) are passed through from your shell
-      # or from a `.env` file in this directory. Paths refer to files inside the container.
+      # All other settings (see docs/reference/configuration.md) are passed through from the `.env`
+      # file in this directory, or from your shell. Paths refer to files inside the container.
+      # `env_file` cannot replace this list, because it ignores the shell and `--env-file`, and
+      # older versions of Compose fail if its file is missing.
       <<: {
         MEETPOINT_ACME, MEETPOINT_ACME_DIRECTORY, MEETPOINT_ACME_DOMAIN, MEETPOINT_ACME_HTTP,
-        MEETPOINT_ADMIN_TOKEN, MEETPOINT_ADMIN_TOKEN_FILE, MEETPOINT_ADMIT_RELAYED, MEETPOINT_ALLOW_ORIGIN,
+        MEETPOINT_ADMIN_NETWORK, MEETPOINT_ADMIN_TOKEN, MEETPOINT_ADMIN_TOKEN_FILE,
+        MEETPOINT_ADMIT_RELAYED, MEETPOINT_ALLOW_ORIGIN,
         MEETPOINT_ANNOUNCE, MEETPOINT_ANNOUNCE_GROUP, MEETPOINT_ANNOUNCE_INTERVAL,
         MEETPOINT_ANNOUNCE_NAME, MEETPOINT_AUDIT_RETENTION, MEETPOINT_CLUSTER_NETWORK_TYPE,
         MEETPOINT_CONFIG, MEETPOINT_DATA, MEETPOINT_EDGE, MEETPOINT_FOREIGN_CLUSTERS,
@@ -99,6 +103,10 @@ services:
         ipv4_address: 172.30.78.2
     volumes:
       - data:/data
+    # By default, Docker keeps a container's log without any limit.
+    logging:
+      driver: json-file
+      options: {max-size: 10m, max-file: "5"}
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]

@@ -6,13 +6,17 @@
 #   docker compose --file docker/compose.cluster.yaml exec a meetpoint servers
 #   docker compose --file docker/compose.cluster.yaml kill a  # another server takes over within seconds
 #
-# For a new installation, first set the project name as described in compose.yaml.
+# For a new installation, first create the settings file as described in compose.yaml.
 x-server: &server
   image: ${MEETPOINT_IMAGE:-meetpoint}
   build:
     context: ..
     dockerfile: docker/Dockerfile
   secrets: [servers-secret]
+  # By default, Docker keeps a container's log without any limit.
+  logging:
+    driver: json-file
+    options: {max-size: 10m, max-file: "5"}
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

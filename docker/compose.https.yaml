@@ -1,9 +1,10 @@
 # Runs a public server and relay on port 443, with a certificate from Let's Encrypt. Point a DNS A
 # record at this machine, allow inbound traffic to the `ports` listed below, and run:
 #
-#   MEETPOINT_PUBLIC=turn.example.org:443 docker compose --file docker/compose.https.yaml up --detach
+#   echo MEETPOINT_PUBLIC=turn.example.org:443 >>docker/.env
+#   docker compose --file docker/compose.https.yaml up --detach
 #
-# For a new installation, first set the project name as described in compose.yaml.
+# For a new installation, first create the settings file as described in compose.yaml.
 #
 # By requesting a certificate, you accept the certificate authority's terms of service.
 #

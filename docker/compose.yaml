@@ -1,10 +1,12 @@
-# Runs the server with host networking. Run these commands from the repository root.
+# Runs the server with host networking. docs/guides/docker.md explains how to operate it. Run these
+# commands from the repository root.
 #
-# For a new installation, first set the project name, so that no other project in a directory named
-# `docker` shares the data volume. Skip this for an existing installation, because a different name
-# selects a different, empty volume. For the same reason, this file must not set `name`.
+# For a new installation, first create the settings file. It sets the project name, so that no other
+# project in a directory named `docker` shares the data volume. Skip this for an existing
+# installation, because a different name selects a different, empty volume. For the same reason,
+# this file must not set `name`.
 #
-#   echo COMPOSE_PROJECT_NAME=meetpoint >>docker/.env
+#   cp docker/example.env docker/.env
 #
 # Start the server. This builds the `meetpoint` image, unless you have already built or loaded it:
 #
@@ -12,7 +14,7 @@
 #
 # If the image exists, you can also start the server without Compose:
 #
-#   docker run --detach --name meetpoint --network host --restart unless-stopped --volume meetpoint:/data meetpoint
+#   docker run --detach --name meetpoint --network host --restart unless-stopped --log-driver local --volume meetpoint:/data meetpoint
 #
 # With Docker Desktop, publish the ports instead:
 #
@@ -25,7 +27,8 @@
 #   docker cp meetpoint:/data/meetpoint-data/join-token - | tar -xOf -
 #
 # The cluster is private until you register a public seed. To make it public from the start and
-# enable the relay, set MEETPOINT_PUBLIC to this machine's public IP address or hostname.
+# enable the relay, set MEETPOINT_PUBLIC in docker/.env to this machine's public IP address or
+# hostname.
 #
 # If host networking is not available, use compose.bridge.yaml. For port 443 and a trusted
 # certificate, use compose.https.yaml.
@@ -42,16 +45,19 @@ services:
     container_name: ${MEETPOINT_CONTAINER:-meetpoint}
     network_mode: host
     environment:
-      # How long nodes are given to move to another server after `docker compose stop`. Must be less
-      # than stop_grace_period.
+      # How long relayed calls may continue after `docker compose stop`. Must be less than
+      # stop_grace_period.
       MEETPOINT_DRAIN_TIMEOUT: ${MEETPOINT_DRAIN_TIMEOUT:-20s}
       # Repeats the image's default, because listing the variable without a value would unset it.
       MEETPOINT_PROGRAMS: ${MEETPOINT_PROGRAMS:-/usr/share/meetpoint/programs}
-      # All other settings (see docs/reference/configuration.md) are passed through from your shell
-      # or from a `.env` file in this directory. Paths refer to files inside the container.
+      # All other settings (see docs/reference/configuration.md) are passed through from the `.env`
+      # file in this directory, or from your shell. Paths refer to files inside the container.
+      # `env_file` cannot replace this list, because it ignores the shell and `--env-file`, and
+      # older versions of Compose fail if its file is missing.
       <<: {
         MEETPOINT_ACME, MEETPOINT_ACME_DIRECTORY, MEETPOINT_ACME_DOMAIN, MEETPOINT_ACME_HTTP,
-        MEETPOINT_ADMIN_TOKEN, MEETPOINT_ADMIN_TOKEN_FILE, MEETPOINT_ADMIT_RELAYED, MEETPOINT_ALLOW_ORIGIN,
+        MEETPOINT_ADMIN_NETWORK, MEETPOINT_ADMIN_TOKEN, MEETPOINT_ADMIN_TOKEN_FILE,
+        MEETPOINT_ADMIT_RELAYED, MEETPOINT_ALLOW_ORIGIN,
         MEETPOINT_ANNOUNCE, MEETPOINT_ANNOUNCE_GROUP, MEETPOINT_ANNOUNCE_INTERVAL,
         MEETPOINT_ANNOUNCE_NAME, MEETPOINT_AUDIT_RETENTION, MEETPOINT_CLUSTER_NETWORK_TYPE,
         MEETPOINT_CONFIG, MEETPOINT_DATA, MEETPOINT_EDGE, MEETPOINT_EXTERNAL_IP,
@@ -102,6 +108,10 @@ services:
         }
     volumes:
       - data:/data
+    # By default, Docker keeps a container's log without any limit.
+    logging:
+      driver: json-file
+      options: {max-size: 10m, max-file: "5"}
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
