@@ -6,7 +6,8 @@
 #   docker compose --file docker/compose.cluster.yaml exec a meetpoint servers
 #   docker compose --file docker/compose.cluster.yaml kill a  # another server takes over within seconds
 #
-# For a new installation, first create the settings file as described in compose.yaml.
+# For a new installation, first create the settings file as described in compose.yaml. The servers do
+# not read their settings from it: add those to `x-environment` below.
 x-server: &server
   image: ${MEETPOINT_IMAGE:-meetpoint}
   build:

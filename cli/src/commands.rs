@@ -7,7 +7,7 @@ pub(crate) mod ca;
 pub(crate) mod config;
 pub(crate) mod demo;
 mod lifecycle;
-pub(crate) mod local_server;
+mod local_server;
 pub(crate) mod login;
 pub(crate) mod netcheck;
 pub(crate) mod node;

@@ -59,7 +59,7 @@ pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
     builder = fingerprints.into_iter().fold(builder, Builder::fingerprint);
     let token = match join_token {
         Some(token) => Some(token),
-        None => token_of(&crate::commands::local_server::data_file(&args.right.join_token_file))?,
+        None => token_of(&args.right.join_token_file)?,
     };
     Ok(token.into_iter().fold(builder, Builder::join_token))
 }

@@ -81,7 +81,7 @@ pub use addons::replication::{RaftServer, RecoverError, Survivor};
 pub use addons::{NotifyArgs, NotifySettings};
 #[cfg(feature = "publish")]
 pub use addons::{PublicArgs, PublicProxy, PublicSettings};
-pub use config::data_dir::{DataError, give_to_owner_of, is_of_server, locate as locate_data};
+pub use config::data_dir::{DataError, give_to_owner_of, has_registry, is_of_server, locate as locate_data};
 pub use config::secrets::SecretsError;
 pub use config::{
     AccessArgs, AccessLimits, AcmeArgs, ClusterArgs, ConfigError, DisabledTransports, FORMER_SECRET_FILE,

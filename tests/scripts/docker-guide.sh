@@ -135,6 +135,18 @@ test_replaced_file() {
     docker rm --force --volumes meetpoint >/dev/null
 }
 
+# A server whose MEETPOINT_DATA has gone missing must not start with new keys.
+test_lost_data_setting() {
+    docker run --detach --name meetpoint --network host --health-interval 1s --env MEETPOINT_DATA=/data/other \
+        "$MEETPOINT_IMAGE" >/dev/null || fail "docker run"
+    await_health meetpoint
+
+    docker run --rm --network none --volumes-from meetpoint "$MEETPOINT_IMAGE" config explain serve >"$scratch/said" 2>&1
+    expect "the exit code without MEETPOINT_DATA" $? 2
+    expect_said 'set MEETPOINT_DATA=/data/other'
+    docker rm --force --volumes meetpoint >/dev/null
+}
+
 mkdir -p "$HOME" "$upstream/docker"
 cp "$here"/{.gitignore,.dockerignore} "$upstream"
 cp "$here"/docker/{compose.yaml,example.env} "$upstream/docker"
@@ -152,4 +164,5 @@ expect "the changes to the clone" "$(git -C "$clone" status --short)" "?? meetpo
 
 (cd "$clone/docker" && "${composer[@]}" down --volumes --timeout 1) >/dev/null 2>&1 || fail "the guide's server does not go down"
 test_replaced_file
+test_lost_data_setting
 say "all $blocks_run code blocks of the Docker guide work"

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use meetpoint_proto::id::Fingerprint;
-use meetpoint_server::{ConfigSource, Controls, ServeConfig, Server, Setting};
+use meetpoint_server::{ConfigSource, Controls, Origin, ServeConfig, Server, Setting, has_registry};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::lifecycle::{self, Started};
-use super::local_server::LocalServer;
+use super::local_server::{LocalServer, container};
 use crate::args::ServeCommand;
 use crate::exit::Failure;
 use crate::log::LogFormat;
@@ -78,8 +78,25 @@ pub(crate) fn validate(args: &ServeCommand, settings: &[Setting]) -> Result<Serv
     if args.dev {
         // There are no other servers to wait for.
         config.seed_timing.settle = Duration::ZERO;
+    } else {
+        reject_lost_data_setting(&config, settings)?;
     }
     Ok(config)
+}
+
+/// Keeps a container that has lost its `--data` from starting an empty server with new keys.
+fn reject_lost_data_setting(config: &ServeConfig, settings: &[Setting]) -> Result<(), Failure> {
+    let is_set = settings.iter().any(|setting| setting.name == "data" && setting.origin != Origin::Default);
+    if is_set || has_registry(&config.data) {
+        return Ok(());
+    }
+
+    let Some(found) = container::data_in_volume() else { return Ok(()) };
+    Err(Failure::usage(format!(
+        "--data is not set, and the default directory is empty, but the volume contains a server's data in \
+         {0}; set MEETPOINT_DATA={0} to use it, or set a different directory to start with new keys",
+        found.display()
+    )))
 }
 
 async fn start(config: ServeConfig, log: LogFormat, is_dev: bool) -> Result<Started, Failure> {

@@ -63,6 +63,8 @@ impl DataDir {
         if !path.exists() {
             create_private_folder(path).and_then(|()| owner::give_folder(path)).map_err(at)?;
         }
+        owner::check(path, true)?;
+
         let lock_path = path.join(LOCK);
         let lock =
             open_private(&lock_path).map_err(|source| DataError::Io { path: lock_path.clone(), source })?;
@@ -90,7 +92,10 @@ impl DataDir {
             if !existing.metadata().map_err(at)?.is_dir() {
                 return Err(at(io::ErrorKind::NotADirectory.into()));
             }
-            owner::check(existing, true)?;
+            owner::check(existing, true).map_err(|error| match error {
+                DataError::Io { source, .. } => at(source),
+                other => other,
+            })?;
         }
 
         check_files(&path)?;
@@ -176,8 +181,13 @@ pub fn locate(path: &Path) -> PathBuf {
     let inner = path.join(DEFAULT_NAME);
     let outer = path.ends_with(DEFAULT_NAME).then(|| file::folder_of(path));
 
-    let has_registry = |path: &&Path| path.join(REGISTRY).exists() || is_unfinished(path);
-    [path, &inner].into_iter().chain(outer).find(has_registry).unwrap_or(path).to_owned()
+    [path, &inner].into_iter().chain(outer).find(|path| has_registry(path)).unwrap_or(path).to_owned()
+}
+
+/// Returns whether a directory contains a registry, or will once a restore has been completed.
+#[must_use]
+pub fn has_registry(path: &Path) -> bool {
+    path.join(REGISTRY).exists() || is_unfinished(path)
 }
 
 /// Makes a path absolute for a message, whose reader may be in another directory or outside the

@@ -330,9 +330,6 @@ impl ConfigReloader {
         if let Some(fresh) = fresh {
             self.apply(now, fresh).await;
         }
-        if let Some(last_start) = &mut *self.last_start.lock() {
-            last_start.confirm();
-        }
         changes.log();
         Ok(changes)
     }

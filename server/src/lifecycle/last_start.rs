@@ -1,15 +1,15 @@
 //! Compares a server's settings with those of its last start.
 //!
 //! The server logs every difference. If a change takes away a [`Dependency`], the server also shows
-//! a warning in its status. That warning outlasts restarts, and ends when the setting is restored,
-//! when the operator confirms the change with a reload, or after [`WARNING_LIFETIME`].
+//! a warning in its status. That warning outlasts restarts and reloads, which may be unattended. It
+//! ends when the setting is restored, or after [`WARNING_LIFETIME`].
 
 mod provided;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
@@ -31,15 +31,9 @@ use provided::Provided;
 /// Long enough for an operator to notice a change that was deployed unattended.
 const WARNING_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The record of the running server, which its next start will compare itself with.
-#[derive(Debug)]
-pub(crate) struct LastStart {
-    data: PathBuf,
-    record: Record,
-}
-
+/// The record of a start, which the next start compares itself with.
 #[derive(Debug, Serialize, Deserialize)]
-struct Record {
+pub(crate) struct LastStart {
     version: String,
     /// The values of the flags that are set, without secrets.
     settings: BTreeMap<String, String>,
@@ -75,7 +69,7 @@ impl LastStart {
         let salt =
             previous.as_ref().map_or_else(|| random::text().unwrap_or_default(), |old| old.salt.clone());
 
-        let mut record = Record {
+        let mut record = Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             settings: shown_settings(start.settings),
             credentials: credential_digests(config, start.fingerprint, &salt),
@@ -92,39 +86,26 @@ impl LastStart {
             record.find_losses(now, Provided::only(Dependency::Relay), BTreeMap::new());
         }
 
-        let this = Self { data: config.data.clone(), record };
-        for warning in this.warnings(now) {
+        for warning in record.warnings(now) {
             warn!(code = warning.code(), "{warning}");
         }
-        this.save();
-        this
+        record.save(&config.data);
+        record
     }
 
     /// Returns a warning for each dependency that a recent change has taken away.
     pub(crate) fn warnings(&self, now: UnixMs) -> Vec<Warning> {
-        let recent = self.record.losses.iter().filter(|(_, loss)| now.0 < loss.until_ms);
+        let recent = self.losses.iter().filter(|(_, loss)| now.0 < loss.until_ms);
         recent.map(|(dependency, _)| Warning::SettingChanged(*dependency)).collect()
     }
 
-    /// Ends the warnings, because the operator has confirmed the current settings.
-    pub(crate) fn confirm(&mut self) {
-        let confirmed = std::mem::take(&mut self.record.losses);
-        for dependency in confirmed.keys() {
-            warn!("the reload has confirmed a change, and ended its warning: {dependency}");
-        }
-
-        if !confirmed.is_empty() {
-            self.save();
-        }
-    }
-
     /// A failure is only logged, because the server must also start on a full disk.
-    fn save(&self) {
-        let path = self.data.join(files::LAST_START);
+    fn save(&self, data: &Path) {
+        let path = data.join(files::LAST_START);
         let write = || {
             let mut file = AtomicFile::create(&path, "new", Mode::Private)?;
-            give_to_owner_of(file.as_file(), &self.data)?;
-            file.write_all(&serde_json::to_vec_pretty(&self.record).map_err(io::Error::other)?)?;
+            give_to_owner_of(file.as_file(), data)?;
+            file.write_all(&serde_json::to_vec_pretty(self).map_err(io::Error::other)?)?;
             file.commit_unsynced()
         };
 
@@ -132,14 +113,7 @@ impl LastStart {
             warn!(%error, file = %absolute(&path).display(), "failed to record the settings for the next start");
         }
     }
-}
 
-/// Returns the ports of the server that was last started in this data directory, if they are known.
-pub(crate) fn ports(data: &Path) -> Option<Vec<Port>> {
-    read(data).map(|record| record.ports)
-}
-
-impl Record {
     fn log_changes(&self, previous: &Self) {
         if self.version != previous.version {
             info!(from = previous.version, to = self.version, "the version has changed since the last start");
@@ -177,8 +151,13 @@ impl Record {
     }
 }
 
+/// Returns the ports of the server that was last started in this data directory, if they are known.
+pub(crate) fn ports(data: &Path) -> Option<Vec<Port>> {
+    read(data).map(|record| record.ports)
+}
+
 /// A missing or unreadable record only means that there is nothing to compare with.
-fn read(data: &Path) -> Option<Record> {
+fn read(data: &Path) -> Option<LastStart> {
     serde_json::from_slice(&std::fs::read(data.join(files::LAST_START)).ok()?).ok()
 }
 

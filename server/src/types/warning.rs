@@ -308,8 +308,8 @@ impl fmt::Display for Warning {
 fn setting_changed(f: &mut fmt::Formatter<'_>, dependency: Dependency) -> fmt::Result {
     write!(
         f,
-        "{dependency}; restore the setting, which the server has logged at the start, or confirm the change \
-         by reloading the configuration (SIGHUP or POST /v1/reload)",
+        "{dependency}; restore the setting, which the server has logged at the start. If the change is \
+         intended, this warning ends 24 hours after it",
     )
 }
 

@@ -93,7 +93,7 @@ struct Model {
     has_foreign: bool,
     /// What the settings provide, as a part of the warning's message and a value.
     provided: BTreeSet<(&'static str, String)>,
-    /// What was provided before the changes that have been neither undone nor confirmed.
+    /// What was provided before the changes that have not been undone.
     expected: BTreeSet<(&'static str, String)>,
 }
 
@@ -205,10 +205,7 @@ impl History {
                 self.change(Method::PATCH, CLUSTER, json!({ "allowed_origins": [origin] })).await;
                 self.model.stored_origin = Some(origin);
             }
-            5 => {
-                self.change(Method::POST, "/v1/reload", json!({})).await;
-                self.model.expected.clear();
-            }
+            5 => self.change(Method::POST, "/v1/reload", json!({})).await,
             _ => self.restart().await,
         }
     }

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::{CommandFactory as _, FromArgMatches as _};
-use meetpoint_server::{Invocation, Secret};
+use meetpoint_server::{Invocation, Secret, has_registry, locate_data};
 
 use super::FILE_NAME;
 use crate::args::{Cli, Command};
@@ -33,6 +33,12 @@ pub(crate) enum AdminToken {
 /// Returns the path of the image's volume, if this process runs in the image.
 pub(crate) fn volume() -> Option<PathBuf> {
     std::env::var_os(VOLUME_VARIABLE).map(PathBuf::from)
+}
+
+/// Returns a data directory at the top of the image's volume.
+pub(crate) fn data_in_volume() -> Option<PathBuf> {
+    let entries = fs::read_dir(volume()?).ok()?.flatten();
+    entries.map(|entry| locate_data(&entry.path())).filter(|data| has_registry(data)).min()
 }
 
 impl Server {

@@ -126,6 +126,9 @@ pub(super) fn remedy(path: &Path, error: &io::Error) -> String {
     let (uid, gid) = (Uid::effective(), Gid::effective());
     let how = if meta.uid() == uid.as_raw() {
         format!("run `chmod u+rwX {}`", meetpoint_proto::shell::path(seen))
+    } else if seen != path && !is_empty(seen) {
+        // A parent such as `/var/lib` also contains the files of other programs.
+        format!("use a directory that user {uid} can write to (in a container, one inside the volume)")
     } else {
         let folder = if meta.is_dir() { seen } else { seen.parent().unwrap_or(seen) };
         format!(
@@ -135,6 +138,11 @@ pub(super) fn remedy(path: &Path, error: &io::Error) -> String {
         )
     };
     format!("{}; {how}", details_of(path, error))
+}
+
+/// Returns whether a directory is empty, as a new volume is.
+fn is_empty(dir: &Path) -> bool {
+    fs::read_dir(dir).is_ok_and(|entries| entries.flatten().all(|entry| entry.file_name() == "lost+found"))
 }
 
 /// The first link on a path whose target is missing, and the target as the link has it.
@@ -195,6 +203,20 @@ mod tests {
             let is_foreign = ["lost+found", "other", "viewer-token"].iter().any(|name| path.ends_with(name));
             assert_eq!(owner, if is_foreign { 0 } else { SERVICE }, "{path}");
         }
+    }
+
+    #[test]
+    fn chown_is_never_advised_for_a_parent_with_other_files() {
+        if !Uid::effective().is_root() {
+            return eprintln!("skipped: only root can create a directory for another user");
+        }
+        let parent = tempfile::tempdir().unwrap();
+        chown(parent.path(), Some(SERVICE), Some(SERVICE)).unwrap();
+        let advice = || remedy(&parent.path().join("data"), &io::ErrorKind::PermissionDenied.into());
+        assert!(advice().contains("chown -R"), "{}", advice());
+
+        fs::create_dir(parent.path().join("other")).unwrap();
+        assert!(!advice().contains("chown"), "{}", advice());
     }
 
     #[test]

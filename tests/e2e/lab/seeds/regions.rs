@@ -193,7 +193,9 @@ fn a_node_that_leaves_a_draining_server_for_its_seed_returns_soon_and_by_websock
     let Some(mut lab) = lab_or_skip("a_node_that_leaves_a_draining_server") else { return };
     let rented = lab.node(NatKind::Open).expect("a host");
     let hosts = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
-    let flags = ["--public", "20.0.0.1", "--drain-timeout", "10m"];
+    // A server that works alone admits nodes while it drains, so this one shares its relay.
+    let foreign = "other=lbtgmztgmztgmztgmztgmztgmztgmztgmztgmztgmztgmztgmzta";
+    let flags = ["--public", "20.0.0.1", "--drain-timeout", "10m", "--foreign-cluster", foreign];
     let mut home = Home::start(lab.server(), &flags);
     let _seed = home.add_seed("cloud", &rented);
     let [mut alice, _peer] = relayed_pair(&home, &hosts, "alice", &[]);

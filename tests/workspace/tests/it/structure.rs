@@ -198,7 +198,7 @@ const ADDONS: [(&str, &str); 4] = [
 /// The files of the server's core that call the points in `addons.rs` and `addons/absent.rs`.
 const ADDON_CALLERS: &str = "config/args.rs config/settings.rs lifecycle/config_reload.rs http/api/clusters.rs http/api/status/metrics.rs http.rs \
      http/state/raft_group.rs http/state.rs service/restore.rs run/server.rs run/server/leader_context.rs run/server/sockets.rs run/server/upkeep.rs \
-     run/server/certificates.rs service/backup.rs service/error.rs service/machines.rs";
+     run/server/certificates.rs run/server/check.rs net/ports.rs service/backup.rs service/error.rs service/machines.rs";
 
 /// The sources of a folder, without the files that have only tests. Tests may import everything.
 fn sources(folder: &Path) -> Vec<PathBuf> {
