@@ -26,8 +26,8 @@ COPY . .
 ENV SQLX_OFFLINE=true CARGO_TARGET_DIR=/target
 
 # The build must fit into a machine with 4 GB of memory. The two largest crates are split into
-# codegen units, which makes the binary larger, and each job gets 1,600 MiB of the memory that the
-# machine and the container's limit allow.
+# codegen units, which makes the binary larger. Cargo may compile both at once, so the first job gets
+# 3,000 MiB, and each further one 2,000 MiB, of the memory that the machine and the container allow.
 #
 # jemalloc aborts if the kernel's pages are larger than those it was built for. ARM kernels use up
 # to 64 KiB, so the page size of the build machine is not a safe default there.
@@ -38,8 +38,8 @@ RUN set -eu; \
     for limit in $(grep -shx '[0-9]*' /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes); do \
         memory_mib=$((limit / 1048576 < memory_mib ? limit / 1048576 : memory_mib)); \
     done; \
-    jobs=$((memory_mib / 1600 < $(nproc) ? memory_mib / 1600 : $(nproc))); \
-    jobs=$((jobs > 0 ? jobs : 1)); \
+    jobs=$(((memory_mib - 1000) / 2000)); \
+    jobs=$((jobs < 1 ? 1 : jobs < $(nproc) ? jobs : $(nproc))); \
     echo "building with $jobs jobs in $memory_mib MiB of memory"; \
     cargo rustc --locked --jobs "$jobs" --profile "$PROFILE" --features jemalloc --package meetpoint-cli --bin meetpoint \
         --config profile.release.package.meetpoint-server.codegen-units=16 \
