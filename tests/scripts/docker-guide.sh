@@ -60,6 +60,8 @@ test_first_start() {
 
 test_settings() {
     expect "the admin token from outside" "$(status_outside "$(file_of meetpoint admin-token)")" 200
+    # As the guide says, Compose 1 can only check the settings of a stopped server.
+    [[ $("${composer[@]}" version --short) != 1.* ]] || docker stop meetpoint >/dev/null
     run_block "Changing settings" 1
     expect "the admin token from outside" "$(status_outside "$(file_of meetpoint admin-token)")" 403
     docker logs meetpoint 2>&1 | grep -e '--admin-network has changed' >/dev/null || fail "the change was not logged"
