@@ -96,6 +96,10 @@ class StreamTransport(transports._FlowControlMixin):
         return protocol
 
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
+        # `loop.sendfile` can remove its temporary protocol while that is paused. The original one is
+        # not paused then, and would reject the call to resume.
+        if type(getattr(self, "_protocol", None)).__name__ == "_SendfileFallbackProtocol":
+            self._protocol_paused = False
         self._protocol = protocol
 
         # Since Python 3.11, a paused TLS layer keeps data in its own buffer, which would be lost
