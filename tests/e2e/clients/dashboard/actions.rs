@@ -253,7 +253,7 @@ fn viewers_and_other_pages_change_nothing() {
     for (link, shown) in [
         ("Tokens", "Active"),
         ("Published", "Publishing is disabled"),
-        ("Servers and seeds", "--seed"),
+        ("Servers and seeds", "from the settings"),
         ("Nodes", "bob"),
         ("bob", "Loopback"),
     ] {
