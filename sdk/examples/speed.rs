@@ -12,11 +12,12 @@
 //! test.
 
 use std::error::Error;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{env, io};
 
 use meetpoint::{Node, Stream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::Instant;
 
 const NAME: &str = "speed";
 const USAGE: &str = "usage: speed serve | speed download SECONDS | speed echo PEER";

@@ -1,20 +1,45 @@
-//! Millisecond time helpers, and detection of system sleep and clock changes.
+//! The node's clocks, and detection of system sleep and clock changes.
+//!
+//! All code reads the time through this module or from Tokio, so that it also runs in virtual time.
+//! Clippy enforces this.
 //!
 //! Sleep and clock changes both show up as a jump in the wall clock relative to the monotonic
 //! clock.
 //!
 //! This module is public only so that `meetpoint-cluster` can use it.
 
+use meetpoint_io::time::Instant as RuntimeInstant;
 use web_time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Smallest difference between the clocks that counts. A smaller one has no effect: certificates are accepted five
 /// minutes before they begin.
 const MIN_CLOCK_STEP: Duration = Duration::from_secs(10);
 
+/// Returns the time of the clock that drives the runtime's timers.
+pub(crate) fn now() -> Instant {
+    RuntimeInstant::now().into()
+}
+
+/// Returns the time that has passed since `earlier`.
+pub(crate) fn since(earlier: Instant) -> Duration {
+    now().saturating_duration_since(earlier)
+}
+
+/// Returns the system time.
+#[allow(clippy::disallowed_methods, reason = "this is the node's clock")]
+pub(crate) fn wall() -> SystemTime {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = crate::simulation::current_host() {
+        return host.wall_clock();
+    }
+
+    SystemTime::now()
+}
+
 /// Returns the system time in milliseconds since the Unix epoch.
 #[must_use]
 pub fn unix_ms() -> u64 {
-    millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+    millis(wall().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 /// Converts a duration to whole milliseconds, saturating at `u64::MAX`.
@@ -32,7 +57,7 @@ pub(crate) struct Clocks {
 
 impl Clocks {
     pub(crate) fn now() -> Self {
-        Self { steady: Instant::now(), wall: SystemTime::now() }
+        Self { steady: now(), wall: wall() }
     }
 
     /// Whether the wall clock has jumped since the last call that returned true.

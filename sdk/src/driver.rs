@@ -51,12 +51,13 @@ mod routes;
 mod servers;
 mod shutdown;
 mod transports;
+mod unclaimed;
 mod usage;
 
 use crate::api::lifetime::Connections;
 use crate::api::pass::Backend;
 use crate::api::shared::Shared;
-use crate::clock::Clocks;
+use crate::clock::{self, Clocks};
 use crate::network::egress::Egress;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::quic::{Acceptor, Quic};
@@ -151,6 +152,8 @@ pub(crate) struct Driver {
     idle: IdlePaths,
     /// When each peer without a path is forgotten.
     pathless: Timers<NodeId>,
+    /// When each new path is released unless a connection uses it.
+    unclaimed: Timers<NodeId>,
     /// The peers that shut down while they had a path, by name.
     departed: SortedMap<Arc<str>, NodeId>,
     rejection_warnings: FixedWindow,
@@ -181,6 +184,7 @@ impl Driver {
             head_starts: HeadStartCallers::default(),
             idle: IdlePaths::new(),
             pathless: Timers::new(),
+            unclaimed: Timers::new(),
             departed: SortedMap::new(),
             rejection_warnings: FixedWindow::new(REJECTION_WARNINGS_PER_MINUTE, Duration::from_secs(60)),
             leases: Leases::new(),
@@ -227,7 +231,7 @@ impl Driver {
 
         self.configure_agent();
         // The agent's first timeout opens the control channel.
-        self.parts.agent.handle_timeout(Instant::now());
+        self.parts.agent.handle_timeout(clock::now());
         self.perform();
 
         while !self.has_ended {
@@ -252,7 +256,7 @@ impl Driver {
                 event = self.meet.next() => self.met(event),
                 event = network.next(mux, &mut self.port_mapping) => self.on_network_event(event),
                 () = activity.reading_due(mux.paths()) => self.report_path_activity(&mut activity),
-                () = wait_until(deadline) => self.handle_timeout(Instant::now()),
+                () = wait_until(deadline) => self.handle_timeout(clock::now()),
             }
 
             if clocks.have_parted(Clocks::now()) {
@@ -268,6 +272,7 @@ impl Driver {
             self.meet.poll_timeout(),
             self.idle.poll_timeout(),
             self.pathless.next(),
+            self.unclaimed.next(),
             self.connects.poll_timeout(),
             self.rooms.poll_timeout(),
             self.reopening.poll_timeout(),
@@ -288,6 +293,7 @@ impl Driver {
         while let Some(idle) = self.idle.pop_due(now) {
             self.release(idle);
         }
+        self.release_unclaimed_paths(now);
         self.forget_pathless_peers(now);
 
         while let Some(request) = self.connects.pop_abandoned(now) {
@@ -296,7 +302,7 @@ impl Driver {
     }
 
     fn feed(&mut self, input: Input<'_>) {
-        self.parts.agent.handle(Instant::now(), input);
+        self.parts.agent.handle(clock::now(), input);
     }
 
     /// Spawns a task that is cancelled with the node. The agent waits for its results, so a panic

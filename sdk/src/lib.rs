@@ -186,6 +186,9 @@ mod node;
 mod portmap;
 mod quic;
 mod server;
+#[cfg(feature = "simulation")]
+#[doc(hidden)]
+pub mod simulation;
 mod socket;
 pub mod sources;
 mod stream;

@@ -5,6 +5,8 @@ use meetpoint_proto::SortedMap;
 use parking_lot::Mutex;
 use web_time::{Duration, Instant};
 
+use crate::clock;
+
 /// The shortest time between two warnings about the same limit.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -31,7 +33,7 @@ impl LimitLog {
 
     /// Counts that `limit` was reached, and logs a rate-limited warning.
     pub(crate) fn reached(&self, limit: Limit) {
-        let count = self.0.lock().get_or_default(limit).add(Instant::now());
+        let count = self.0.lock().get_or_default(limit).add(clock::now());
 
         if let Some(count) = count {
             tracing::warn!(count, "reached the limit `{}`: {}", limit.name(), limit.advice());

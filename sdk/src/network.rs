@@ -1,6 +1,7 @@
 //! Low-level network access: the egress filter for all outgoing traffic, local address discovery,
 //! route tracing and a small HTTP client.
 
+pub(crate) mod datagram_socket;
 #[cfg_attr(target_family = "wasm", path = "network/web/egress.rs")]
 pub(crate) mod egress;
 pub(crate) mod http;

@@ -31,6 +31,7 @@ use rustls::sign::CertifiedKey;
 use thiserror::Error;
 use tokio::sync::Notify;
 
+use crate::clock;
 use crate::key::NodeKey;
 use crate::limits::LimitLog;
 use crate::quic::allowlist::PeerAllowlist;
@@ -129,6 +130,9 @@ const ALL_HANDSHAKES_TIMEOUT: Duration = Duration::from_secs(25);
 const STALE_AFTER: Duration = Duration::from_millis(500);
 const STALE_ROUNDS: u32 = 5;
 
+/// A handshake that takes longer has met loss, a long queue or a pause, even on a satellite link.
+const SLOW_HANDSHAKE: Duration = Duration::from_secs(1);
+
 /// Bounds on the round trip that a connection assumes at first. If it were shorter, packets to a busy peer would be repeated. The
 /// longest is QUIC's own assumption (RFC 9002, section 6.2.2).
 const MIN_INITIAL_RTT: Duration = Duration::from_millis(10);
@@ -221,8 +225,7 @@ impl Quic {
         // A packet with a greased bit (RFC 9287) would look like another protocol on the same socket.
         config.grease_quic_bit(false);
         config.max_udp_payload_size(JUMBO_PACKET_LEN).expect("QUIC allows up to 65,527 bytes");
-        let settings =
-            ServerSettings { identity: Arc::clone(&identity), allowlist: Arc::clone(&allowlist), limits };
+        let settings = ServerSettings { identity: Arc::clone(&identity), limits };
         // An error of the settings has to be known now, and not when the first protocol is accepted.
         settings.config(vec![DEFAULT_PROTOCOL.into()], PathProfile::default())?;
         let hurry = Arc::new(Notify::new());
@@ -320,6 +323,7 @@ impl Quic {
             loop {
                 let route = self.paths.route_to(peer);
                 let is_early = early.is_some();
+                let started = clock::now();
                 let connecting = early
                     .take()
                     .map_or_else(|| self.endpoint.connect_with(config.clone(), addr, SERVER_NAME), Ok)
@@ -336,6 +340,11 @@ impl Quic {
                         Ok(outcome) => match outcome.map_err(ConnectError::from) {
                             // An early handshake may have omitted the hybrid key share.
                             Err(ConnectError::KeyExchange) if is_early => {}
+                            Ok(connection) if clock::since(started) > SLOW_HANDSHAKE => {
+                                if timeout(HANDSHAKE_TIMEOUT, confirmed(&connection)).await.is_ok() {
+                                    return Ok(connection);
+                                }
+                            }
                             outcome => return outcome,
                         },
                         Err(_) if self.paths.route_to(peer).is_none() => return Err(ConnectError::TimedOut),
@@ -444,14 +453,12 @@ impl Quic {
 #[derive(Debug)]
 struct ServerSettings {
     identity: Arc<CertifiedKey>,
-    allowlist: Arc<PeerAllowlist>,
     limits: QuicLimits,
 }
 
 impl ServerSettings {
     fn config(&self, protocols: Vec<Vec<u8>>, path: PathProfile) -> Result<ServerConfig, EndpointError> {
-        let mut tls =
-            raw_key::server_config(&self.identity, Arc::clone(&self.allowlist), self.limits.post_quantum)?;
+        let mut tls = raw_key::server_config(&self.identity, self.limits.post_quantum)?;
         tls.alpn_protocols = protocols;
 
         let streams = StreamLimits::new(self.limits, path);
@@ -478,6 +485,18 @@ impl ServerSettings {
 /// The longest datagram that a connection takes; `None` if the peer takes none.
 pub(crate) fn max_datagram_len(connection: &Connection) -> Option<usize> {
     Some(connection.max_datagram_size()?.min(MAX_DATAGRAM_LEN))
+}
+
+/// Waits until the peer has received the last flight of a client's handshake, or has closed the
+/// connection.
+///
+/// After a [slow handshake](SLOW_HANDSHAKE), that flight is likely to be lost too, and QUIC may need
+/// minutes to repeat it. A new handshake is the faster repair, but it is only possible until the
+/// application has the connection.
+async fn confirmed(connection: &Connection) {
+    while connection.stats().frame_rx.handshake_done == 0 && connection.close_reason().is_none() {
+        sleep(MIN_INITIAL_RTT).await;
+    }
 }
 
 #[cfg(test)]

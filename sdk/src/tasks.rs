@@ -153,6 +153,9 @@ impl Tasks {
     }
 
     fn start(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<Option<()>> {
+        #[cfg(feature = "simulation")]
+        let task = crate::simulation::inherit_host(task);
+
         self.running.spawn_on(self.cancel.clone().run_until_cancelled_owned(task), &self.runtime)
     }
 

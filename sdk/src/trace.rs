@@ -78,7 +78,7 @@ impl Introductions {
         let mut introductions = self.0.lock();
         introductions.retain(|_, (_, at)| is_recent(*at));
         if introductions.len() < MAX_INTRODUCTIONS {
-            introductions.insert(peer, (traceparent.to_owned(), SystemTime::now()));
+            introductions.insert(peer, (traceparent.to_owned(), crate::clock::wall()));
         }
     }
 
@@ -90,5 +90,5 @@ impl Introductions {
 }
 
 fn is_recent(at: SystemTime) -> bool {
-    at.elapsed().is_ok_and(|age| age < INTRODUCTION_LIFETIME)
+    crate::clock::wall().duration_since(at).is_ok_and(|age| age < INTRODUCTION_LIFETIME)
 }

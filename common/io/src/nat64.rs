@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn private_addresses_are_translated_only_where_the_translator_takes_them() {
-        let now = Instant::now();
+        let now = crate::time::Instant::now().into_std();
         let source = "2001:db8::1".parse().unwrap();
         for (discovered, connected, covers_private) in [
             ("fd64:1::192.0.0.170", "2001:db8::2", true),
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn the_prefix_outlasts_a_failed_discovery_but_not_its_network() {
-        let now = Instant::now();
+        let now = crate::time::Instant::now().into_std();
         let source = "2001:db8::1".parse().unwrap();
         let nat64 = Nat64::default();
         assert!(nat64.review(now, Some(source)));

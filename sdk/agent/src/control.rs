@@ -280,7 +280,7 @@ impl Control {
             State::Opening { deadline, race_at, .. } => [*race_at, *deadline].into_iter().flatten().min(),
             State::Handshake { deadline, .. } | State::Leaving { deadline } => Some(*deadline),
             State::Member(presence) => {
-                let next = presence.lost_at().min(presence.next_ping());
+                let next = presence.lost_at().min(presence.next_ping(self.urgency));
                 let renewal =
                     presence.renewal.as_ref().map_or(next, |plan| plan.renew_at.min(plan.rejoin_at));
                 let overdue_at = presence.outstanding.trial_at(self.urgency, self.servers.others());
@@ -514,7 +514,7 @@ impl Control {
                 plan.renew_at = now + plan.retry_interval;
                 env.send(ClientMessage::Renew);
             }
-            State::Member(presence) if presence.next_ping() <= now => {
+            State::Member(presence) if presence.next_ping(self.urgency) <= now => {
                 presence.ping(env, now);
             }
             State::Waiting { until, .. } if *until <= now => {

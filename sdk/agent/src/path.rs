@@ -219,6 +219,8 @@ pub(crate) enum Output {
     DataChannel { id: DataChannelId, command: DataChannelCommand },
     /// Send data on this path from now on. `None` means that no pair is left.
     Path(Option<Path>),
+    /// The selected pair responds again after a silence.
+    Recovered,
     /// Accept the peer's data on this pair as well.
     AcceptFrom(CandidatePair),
     /// The last pair has failed. This is not emitted when the path is released.

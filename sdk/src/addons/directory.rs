@@ -43,6 +43,7 @@ pub use watch::{MissingBlocks, Rarity};
 
 use crate::api::context::NodeContext;
 use crate::api::dialer::Dialer;
+use crate::clock;
 use crate::tasks::Tasks;
 use client::Client;
 use journal::Journal;
@@ -174,7 +175,7 @@ impl Directory {
             let opened = Journal::open(path);
             let (file, notes) =
                 opened.map_err(|source| DirectoryError::File { path: path.clone(), source })?;
-            notes.into_iter().for_each(|note| queue.restore(web_time::Instant::now(), note));
+            notes.into_iter().for_each(|note| queue.restore(clock::now(), note));
             journal = Some(file);
         }
         Ok(Self::start(node, settings, queue, journal))

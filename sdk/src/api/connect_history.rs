@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn history_is_bounded() {
-        let (start, mut history) = (Instant::now(), ConnectHistory::default());
+        let (start, mut history) = (crate::clock::now(), ConnectHistory::default());
         for number in 0..=u16::try_from(MAX_PEERS).unwrap() {
             for _ in 0..2 * MAX_CONNECTS_PER_PEER {
                 let now = start + Duration::from_secs(number.into());

@@ -9,11 +9,12 @@ use meetpoint_proto::explain::{RateLimited, RelayLimit};
 use quinn::{ConnectionError, RecvStream, SendDatagramError, SendStream};
 use tokio::sync::watch;
 use tokio_util::sync::DropGuard;
-use web_time::{Duration, Instant};
+use web_time::Duration;
 
 use super::lifetime::State;
 use super::path_info::PathInfo;
 use super::permit::denied;
+use crate::clock;
 use crate::quic::datagrams::mark;
 use crate::quic::max_datagram_len;
 use crate::socket::paths::PathTable;
@@ -361,7 +362,7 @@ impl Connection {
             sent_bytes: stats.udp_tx.bytes,
             received_bytes: stats.udp_rx.bytes,
             dropped_datagrams: self.state.outgoing.dropped(),
-            relay_limit: self.rate_limited.borrow().and_then(|report| report.current(Instant::now())),
+            relay_limit: self.rate_limited.borrow().and_then(|report| report.current(clock::now())),
         }
     }
 

@@ -5,6 +5,7 @@ use tokio_util::sync::CancellationToken;
 use web_time::Instant;
 
 use super::dialer::Dialer;
+use crate::clock;
 use crate::key::NodeKey;
 
 #[derive(Debug)]
@@ -33,7 +34,7 @@ impl NodeContext {
             key,
             cluster,
             datacenter,
-            started: Instant::now(),
+            started: clock::now(),
             run_id: getrandom::u64()?,
             cancel,
         })

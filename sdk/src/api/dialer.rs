@@ -12,7 +12,7 @@ use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NetworkClass, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
-use web_time::{Duration, Instant};
+use web_time::Duration;
 
 use super::command::{Command, HeadStart};
 use super::connect_error::{ConnectError, WaitingFor};
@@ -25,6 +25,7 @@ use super::peer_ref::{PeerKey, PeerRef};
 use super::permit::{Direction, STREAM_PREFIX, allows};
 use super::shared::{PeerUse, Shared};
 use super::supervisor::Supervisor;
+use crate::clock;
 use crate::quic::phrases::NOT_PERMITTED;
 use crate::quic::{CLOSE_LOST, ConnectError as QuicError, Liveness, Quic};
 use crate::tasks::{SyncBoxFuture, Tasks};
@@ -139,7 +140,8 @@ impl Dialer {
                 Err(error)
                     if protocol.starts_with(STREAM_PREFIX)
                         && is_silence(&error)
-                        && silent_since.get_or_insert_with(Instant::now).elapsed() < SILENT_PEER_TIMEOUT =>
+                        && clock::since(*silent_since.get_or_insert_with(clock::now))
+                            < SILENT_PEER_TIMEOUT =>
                 {
                     sleep(SILENT_PEER_RETRY_INTERVAL).await;
                 }
@@ -247,7 +249,7 @@ impl Dialer {
     }
 
     fn note_meeting(&self, peer: NodeId, outcome: Outcome) {
-        self.shared.with_connect_history(|history| history.note(Instant::now(), peer, outcome));
+        self.shared.with_connect_history(|history| history.note(clock::now(), peer, outcome));
     }
 
     /// Returns the peer's permit, or an error if it does not allow this connection.
@@ -335,8 +337,32 @@ pub(super) fn describe(span: &Span, protocol: &str, connection: &Connection) {
 
 #[cfg(test)]
 mod tests {
+    use meetpoint_proto::access::Permit;
+
     use super::*;
+    use crate::api::shared::Identity;
     use crate::{Event, NodeKey, Peer};
+
+    #[test]
+    fn a_handshake_that_completes_as_its_path_is_lost_can_still_watch_it() {
+        let (shared, _) = Shared::new();
+        let peer = NodeKey::ephemeral().unwrap().id();
+        let path = PathInfo {
+            kind: PathKind::Direct,
+            remote: ([192, 0, 2, 1], 4000).into(),
+            rtt: Duration::ZERO,
+            elapsed: Duration::ZERO,
+            detour: None,
+        };
+        shared.set_path(peer, Identity::default(), Permit::default(), path, None);
+
+        shared.lose_path(&peer);
+        assert!(shared.path(&peer).is_none());
+        assert!(shared.last_path(&peer).is_some());
+
+        shared.forget_path(&peer);
+        assert!(shared.last_path(&peer).is_none());
+    }
 
     #[test]
     fn only_the_wanted_peer_counts_as_departed() {

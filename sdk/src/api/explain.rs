@@ -12,7 +12,7 @@ use meetpoint_proto::{Code, NatBehavior, NetworkClass, NodeId, addr};
 use web_time::Instant;
 
 use super::shared::{NoUdp, Shared};
-use crate::clock::millis;
+use crate::clock::{self, millis};
 use crate::server::stream::OpenOptions;
 
 /// What the latest introduction has revealed about the network of one node.
@@ -53,7 +53,7 @@ pub(super) fn explain_failure(shared: &Shared, word: &str, refusal: Refusal) -> 
         // The relay has failed too, which the two NATs do not explain.
         return refusal;
     } else {
-        let cause = with_evidence("this node", shared, word, Instant::now(), |evidence, _| reason(evidence));
+        let cause = with_evidence("this node", shared, word, clock::now(), |evidence, _| reason(evidence));
         let cause = cause.unwrap_or_else(|| "check that it is still online".to_owned());
         format!(
             "the peer did not respond on a direct path, and the cluster has no relay (the operator can add \
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn explanation_uses_the_nodes_own_knowledge() {
         let (shared, _) = Shared::new();
-        let (now, bob) = (Instant::now(), NodeId::from_bytes([7; 32]));
+        let (now, bob) = (clock::now(), NodeId::from_bytes([7; 32]));
         let told = |word: &str| explain("alice", &shared, word, now);
         let behavior = NatBehavior {
             mapping: Some(meetpoint_proto::Mapping::EndpointIndependent),

@@ -25,6 +25,7 @@ use super::peer_ref::PeerKey;
 use super::room::{Messengers, RoomMates};
 use super::standing::Standing;
 use super::state::NodeState;
+use crate::clock;
 use crate::quic::HandshakeQueue;
 use crate::server::stream::OpenOptions;
 use crate::socket::keyed_notify::KeyedNotify;
@@ -233,7 +234,7 @@ impl Shared {
         state.update_summary();
 
         match &event {
-            Event::Joined { again, .. } => state.rejoined_at = again.then(Instant::now),
+            Event::Joined { again, .. } => state.rejoined_at = again.then(clock::now),
             Event::PeerJoined(peer) => {
                 state.peers.insert(peer.id, peer.clone());
             }
@@ -430,7 +431,7 @@ impl Shared {
     /// Updates the clock offset, given the server's current time.
     pub(crate) fn set_server_time(&self, server_unix_ms: Option<u64>) {
         self.state.lock().clock_ahead_ms =
-            server_unix_ms.map(|server| crate::clock::unix_ms().cast_signed() - server.cast_signed());
+            server_unix_ms.map(|server| clock::unix_ms().cast_signed() - server.cast_signed());
     }
 
     pub(crate) fn clock_ahead_ms(&self) -> Option<i64> {
@@ -509,12 +510,19 @@ impl Shared {
     }
 
     /// Marks the path to a peer as lost. Connections that are watching it will see the next path.
-    pub(crate) fn forget_path(&self, peer: &NodeId) {
-        let mut state = self.state.lock();
-        if let Some(known) = state.paths.get_mut(peer) {
+    ///
+    /// The path is kept even without such connections, because a handshake that has just completed
+    /// on it may still become one.
+    pub(crate) fn lose_path(&self, peer: &NodeId) {
+        if let Some(known) = self.state.lock().paths.get_mut(peer) {
             known.is_open = false;
         }
-        state.prune_path(peer);
+    }
+
+    /// Removes the lost path to a peer, unless a connection is watching it.
+    pub(crate) fn forget_path(&self, peer: &NodeId) {
+        self.lose_path(peer);
+        self.state.lock().prune_path(peer);
     }
 
     pub(crate) fn black_hole(&self, peer: &NodeId) -> Option<BlackHole> {

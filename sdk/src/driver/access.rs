@@ -11,6 +11,7 @@ use web_time::{Duration, Instant};
 use super::Driver;
 use crate::api::pass;
 use crate::api::room::{RoomError, RoomWriter};
+use crate::clock;
 
 /// How long a connection that the application still holds keeps the node in a dropped room. A
 /// program that is exiting drops the connection within this time.
@@ -75,7 +76,7 @@ impl Driver {
     }
 
     pub(super) fn log_rejected_peer(&mut self, peer: NodeId, reason: &str) {
-        if self.rejection_warnings.take(Instant::now()).is_ok() {
+        if self.rejection_warnings.take(clock::now()).is_ok() {
             tracing::warn!(%peer, "rejected an untrusted peer: {reason}");
         } else {
             tracing::debug!(%peer, "rejected an untrusted peer: {reason}");
@@ -83,7 +84,7 @@ impl Driver {
     }
 
     pub(super) fn set_membership(&self, membership: MembershipCertificate) {
-        self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
+        self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(clock::now()));
         self.parts.shared.set_needs_home(self.parts.agent.needs_home());
         self.parts.shared.set_membership(membership);
     }
@@ -107,7 +108,7 @@ impl Driver {
     }
 
     pub(super) fn leave_dropped_rooms(&mut self) {
-        let now = Instant::now();
+        let now = clock::now();
         for room in self.rooms.writers.iter_mut().filter(|room| room.is_abandoned()) {
             room.dropped_at.get_or_insert(now);
         }

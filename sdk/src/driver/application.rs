@@ -3,11 +3,11 @@
 use meetpoint_agent::Input;
 use meetpoint_proto::wire::Pass;
 use tokio::sync::mpsc;
-use web_time::Instant;
 
 use super::Driver;
 use crate::api::command::Command;
 use crate::api::shared::{Shared, Unused};
+use crate::clock;
 use crate::sources::SourceEvent;
 
 /// An event of the [`Application`].
@@ -68,7 +68,7 @@ impl Driver {
     pub(super) fn on_application_event(&mut self, event: ApplicationEvent) {
         match event {
             ApplicationEvent::Command(command) => self.on_command(command),
-            ApplicationEvent::PathUnused(unused) => self.add_idle_path(Instant::now(), &unused),
+            ApplicationEvent::PathUnused(unused) => self.add_idle_path(clock::now(), &unused),
             ApplicationEvent::RoomDropped => self.leave_dropped_rooms(),
             ApplicationEvent::PassFetched(pass) => self.pass_fetched(pass),
         }

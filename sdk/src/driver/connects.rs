@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn callers_share_a_request_until_the_peer_restarts() {
-        let now = Instant::now();
+        let now = crate::clock::now();
         let mut connects = Connects::new();
 
         assert_eq!(connects.add(now, &bob("bob"), canceled_caller()), Some(1));
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn request_is_abandoned_some_time_after_its_last_caller_cancels() {
-        let now = Instant::now();
+        let now = crate::clock::now();
         let mut connects = Connects::new();
         let (caller, receiver) = oneshot::channel();
 

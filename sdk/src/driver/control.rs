@@ -8,10 +8,10 @@ use meetpoint_proto::host_proof::HostTrust;
 use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{Code, addr};
 use tokio::sync::mpsc;
-use web_time::Instant;
 
 use super::{Driver, Stage};
 use crate::api::explain::{OwnNetwork, Sighting};
+use crate::clock;
 use crate::network::interfaces::{self, Gateway};
 use crate::server::control::{self, Channel, ControlEvent};
 use crate::server::stream::ClosesConnections;
@@ -211,7 +211,7 @@ impl Driver {
 
                 if number == self.link.channel_number {
                     // The channel may have been cancelled.
-                    let _ = reply.send(self.parts.agent.early_join(Instant::now(), local, binding));
+                    let _ = reply.send(self.parts.agent.early_join(clock::now(), local, binding));
                 }
             }
             ControlEvent::Opened { local, remote, seeds, is_polling, has_early_join } => {
@@ -312,6 +312,9 @@ impl Driver {
             ServerMessage::Introduction(introduction) => {
                 let peer = introduction.certificate.node_id;
                 self.note_arrival(peer, &introduction.certificate.name);
+                if self.parts.shared.path(&peer).is_some() {
+                    self.expect_claim(clock::now(), peer);
+                }
 
                 let observed = self.parts.agent.observed_addrs();
                 let own = OwnNetwork {

@@ -2,10 +2,10 @@
 
 use meetpoint_agent::Event as AgentEvent;
 use meetpoint_proto::NodeId;
-use web_time::Instant;
 
 use super::{Driver, Stage};
 use crate::api::event::{Classification, Event, Peer};
+use crate::clock;
 use crate::socket::paths::Departure;
 use crate::sources::pool::ConnectFailure;
 
@@ -64,7 +64,7 @@ impl Driver {
                 }
 
                 // A new leader resumes the node without a new certificate.
-                self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(Instant::now()));
+                self.parts.shared.set_server_time(self.parts.agent.server_unix_ms(clock::now()));
                 self.parts.connections.set_pass_rejected(false);
                 self.parts.failures.note_join();
                 self.set_failure(None);

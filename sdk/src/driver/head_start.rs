@@ -4,10 +4,10 @@ use meetpoint_agent::CandidatePair;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::name::means_node;
 use tokio::sync::oneshot;
-use web_time::Instant;
 
 use super::Driver;
 use crate::api::command::HeadStart;
+use crate::clock;
 use crate::socket::mux::Evidence;
 use crate::socket::paths::Route;
 
@@ -40,7 +40,7 @@ impl Driver {
         }
 
         // A peer has only one head start, and a waiting `connect` call may still need it.
-        let now = Instant::now();
+        let now = clock::now();
         if self.parts.agent.may_respond_early(&peer, pair)
             && self.waiting_caller(&peer).is_none()
             && !self.parts.is_relay_only
@@ -63,7 +63,7 @@ impl Driver {
 
         if let Some(index) = self.waiting_caller(&peer)
             && !self.parts.is_relay_only
-            && self.parts.mux.begin_head_start(Instant::now(), &peer, route, evidence)
+            && self.parts.mux.begin_head_start(clock::now(), &peer, route, evidence)
         {
             let (_, caller) = self.head_starts.0.remove(index);
             let needs_one_packet = agent.needs_short_hello(&peer, pair);

@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn idle_path_is_reused_only_briefly() {
-        let now = Instant::now();
+        let now = crate::clock::now();
         let outdated = Some(Idle { peer: PEER, since: now });
         assert_eq!(idle(now, true).pop_outdated(now, "BOB"), None);
         assert_eq!(idle(now, true).pop_outdated(now + REUSE_TIMEOUT, "BOB"), outdated);
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn idle_time_starts_at_the_last_closed_connection() {
-        let now = Instant::now();
+        let now = crate::clock::now();
         let mut idle = idle(now, true);
         idle.add(now + REUSE_TIMEOUT, &Unused { peer: PEER, is_reusable: true }, Some("bobby"));
         assert_eq!(idle.pop_due(now + IDLE_PATH_LIFETIME), None);

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 
 use meetpoint_agent::Input;
-use web_time::Instant;
 
 use super::Driver;
 use super::control::ServerRoute;
 use super::port_mapping::PortMapping;
+use crate::clock;
 use crate::network::interfaces;
 use crate::socket::mux::Mux;
 
@@ -47,7 +47,7 @@ impl Driver {
     pub(super) fn on_network_event(&mut self, event: NetworkEvent) {
         match event {
             NetworkEvent::PortMapped(addr) => self.feed(Input::Mapped { addrs: addr.into_iter().collect() }),
-            NetworkEvent::SocketRetired => self.reopening.schedule(Instant::now()),
+            NetworkEvent::SocketRetired => self.reopening.schedule(clock::now()),
             NetworkEvent::InterfacesChanged => self.refresh_interfaces(),
         }
     }
@@ -61,7 +61,7 @@ impl Driver {
 
         let nat64 = &self.parts.egress.nat64;
         if nat64.is_active() {
-            nat64.review(Instant::now(), interfaces::ipv6_only_source());
+            nat64.review(clock::now(), interfaces::ipv6_only_source());
             list.extend(nat64.interface());
         }
 
@@ -94,7 +94,7 @@ impl Driver {
     pub(super) fn on_clock_change(&mut self) {
         tracing::info!("detected system sleep or a clock change; requesting server time");
         self.refresh_interfaces();
-        self.parts.agent.set_local_time(Instant::now(), crate::clock::unix_ms());
+        self.parts.agent.set_local_time(clock::now(), clock::unix_ms());
         self.feed(Input::ClockSet);
     }
 }

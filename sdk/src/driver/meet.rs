@@ -17,6 +17,7 @@ use web_time::Instant;
 
 use super::Driver;
 use crate::api::path_info::PathKind;
+use crate::clock;
 use crate::quic::{Accepted, Accepting, Acceptor, Quic};
 use crate::tasks::Tasks;
 
@@ -93,6 +94,11 @@ impl Meet {
         self.serving.handle_timeout(now);
     }
 
+    /// Returns whether a peer is an introducer or a guest of this node.
+    pub(super) fn is_linked_with(&self, peer: &NodeId) -> bool {
+        self.lines.contains_key(peer) || self.serving.has_guest(peer)
+    }
+
     pub(super) fn close_introducer(&mut self, peer: &NodeId) {
         self.lines.remove(peer);
     }
@@ -115,7 +121,7 @@ impl Driver {
         match event {
             MeetEvent::Guest(peer, number, event) => self.guest_event(peer, number, event),
             MeetEvent::Accepted((peer, connection)) => {
-                let now = Instant::now();
+                let now = clock::now();
                 let path = self.parts.shared.path(&peer).map(|path| *path.borrow());
                 // If the peer is relayed, the remote address is the relay's and not the peer's.
                 let observed = path.filter(|path| path.kind == PathKind::Direct).map(|path| path.remote);
@@ -127,7 +133,7 @@ impl Driver {
                 }
             }
             MeetEvent::Served(served) => {
-                let now = Instant::now();
+                let now = clock::now();
                 if self.parts.agent.serving(now).is_some() {
                     let path = self.parts.shared.path(&served.peer).map(|path| *path.borrow());
                     self.meet.serving.handle(now, served, path.map(|path| path.remote));

@@ -4,10 +4,10 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use meetpoint_agent::{Input, Output};
 use meetpoint_proto::explain::RateLimited;
-use web_time::Instant;
 
 use super::Driver;
 use crate::api::shared::NoUdp;
+use crate::clock;
 use crate::socket::mux::Evidence;
 use crate::socket::paths::Route;
 
@@ -48,6 +48,7 @@ impl Driver {
                     }
                     self.feed(Input::Stranded { peer, is_stranded });
                 }
+                Output::PathRecovered { peer } => self.parts.mux.paths().note_recovery(&peer),
                 Output::Hear { peer, pair } => {
                     self.accept_from(peer, pair);
                     self.head_start_after_check(peer, pair);
@@ -63,7 +64,7 @@ impl Driver {
                 Output::FetchPass => self.fetch_pass(),
                 Output::Permit { peer, permit } => self.parts.shared.set_permit(&peer, *permit),
                 Output::RateLimited { peer, limit } => {
-                    self.parts.shared.set_rate_limited(&peer, RateLimited { limit, at: Instant::now() });
+                    self.parts.shared.set_rate_limited(&peer, RateLimited { limit, at: clock::now() });
                 }
                 Output::RelayQuota { exhausted } => self.set_relay_quota(exhausted),
                 Output::Rules(has_rules) => self.set_has_rules(has_rules),

@@ -13,11 +13,12 @@ use super::idle::Idle;
 use crate::api::command::ConnectReply;
 use crate::api::path_info::PathInfo;
 use crate::api::shared::{Identity, Unused};
+use crate::clock;
 
 impl Driver {
     /// Requests a path to a peer on behalf of one or more `connect` calls.
     pub(super) fn connect(&mut self, name_or_id: String, wait: bool, callers: Vec<ConnectReply>) {
-        let now = Instant::now();
+        let now = clock::now();
         self.collect_idle_paths(now);
         while let Some(idle) = self.idle.pop_outdated(now, &name_or_id) {
             self.release(idle);
@@ -50,8 +51,8 @@ impl Driver {
             tracing::trace!(%peer, "path lost");
             self.parts.allowlist.revoke(&peer);
             self.parts.mux.paths().remove(&peer);
-            self.forget_later(Instant::now(), peer);
-            return self.parts.shared.forget_path(&peer);
+            self.forget_later(clock::now(), peer);
+            return self.parts.shared.lose_path(&peer);
         };
 
         tracing::trace!(%peer, remote = %path.pair.remote, kind = ?path.kind, "path changed");
@@ -62,6 +63,10 @@ impl Driver {
         self.parts.mux.punch_sockets().carry(path.pair.remote, extra);
         self.accept_from(peer, path.pair);
         self.parts.mux.paths().set_rtt(&peer, path.rtt);
+
+        if self.parts.shared.path(&peer).is_none() {
+            self.expect_claim(clock::now(), peer);
+        }
 
         // Publish the path before setting the route, which wakes connections that read the path.
         let name = self.parts.agent.peer_name(&peer).map(ToString::to_string);
@@ -87,15 +92,15 @@ impl Driver {
             self.pathless.set(peer, None);
         }
 
-        self.parts.quic.review_early_handshake(Instant::now(), &peer);
+        self.parts.quic.review_early_handshake(clock::now(), &peer);
         self.parts.mux.end_head_start(&peer);
-        self.parts.mux.release_early_packets(Instant::now());
+        self.parts.mux.release_early_packets(clock::now());
     }
 
     /// Allows the peer to connect, and accepts its packets on `pair`.
     pub(super) fn accept_from(&mut self, peer: NodeId, pair: CandidatePair) {
         if self.parts.shared.path(&peer).is_none() {
-            let now = Instant::now();
+            let now = clock::now();
             self.forget_later(now, peer);
             self.make_room_for_peer(now);
         }
@@ -121,7 +126,10 @@ impl Driver {
         }
 
         self.feed(Input::Stranded { peer, is_stranded: false });
-        if !is_requested {
+        if is_requested {
+            self.expect_claim(clock::now(), peer);
+        } else {
+            self.unclaimed.set(peer, None);
             self.feed(Input::Release { peer });
         }
     }
@@ -139,7 +147,7 @@ impl Driver {
 
     /// Makes the next connect to a peer that has left or restarted request a new introduction.
     pub(super) fn outdate(&mut self, peer: &NodeId) {
-        self.collect_idle_paths(Instant::now());
+        self.collect_idle_paths(clock::now());
         self.idle.outdate(peer);
         self.connects.mark_outdated(peer);
     }

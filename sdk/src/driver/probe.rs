@@ -12,8 +12,9 @@ use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use web_time::Instant;
 
-use crate::network::egress::{Egress, fresh_socket};
-use crate::network::udp::{SockRef, UdpSocket};
+use crate::clock;
+use crate::network::datagram_socket::DatagramSocket;
+use crate::network::egress::Egress;
 use crate::socket::receive::receive;
 use crate::tasks::Tasks;
 
@@ -32,7 +33,7 @@ pub(super) struct ProbeDatagram {
 /// A probe socket. Dropping it closes it.
 #[derive(Debug)]
 pub(super) struct Probe {
-    socket: Arc<UdpSocket>,
+    socket: Arc<DatagramSocket>,
     egress: Arc<Egress>,
     number: u64,
     _reader: DropGuard,
@@ -48,7 +49,7 @@ impl Probe {
     ) -> Option<Self> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let socket = match fresh_socket(ipv6 || egress.nat64.is_active()) {
+        let socket = match DatagramSocket::fresh(ipv6 || egress.nat64.is_active()) {
             Ok(socket) => Arc::new(socket),
             Err(error) => {
                 tracing::debug!(%error, "failed to open probe socket");
@@ -71,15 +72,14 @@ impl Probe {
     }
 
     pub(super) fn send_to(&self, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
-        self.egress.send_to(&SockRef::from(&*self.socket), to, bytes)
+        self.socket.send_to(&self.egress, to, bytes, None)
     }
 }
 
-async fn read(socket: Arc<UdpSocket>, number: u64, datagrams: mpsc::Sender<ProbeDatagram>) {
+async fn read(socket: Arc<DatagramSocket>, number: u64, datagrams: mpsc::Sender<ProbeDatagram>) {
     let mut buffer = vec![0; MAX_DATAGRAM_LEN];
     while let Some((len, source)) = receive(&socket, &mut buffer).await {
-        let datagram =
-            ProbeDatagram { number, source, bytes: buffer[..len].into(), received: Instant::now() };
+        let datagram = ProbeDatagram { number, source, bytes: buffer[..len].into(), received: clock::now() };
         if datagrams.send(datagram).await.is_err() {
             return;
         }

@@ -15,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use web_time::{Duration, Instant};
 
+use crate::clock;
 use crate::server::relay_route::RelayRoute;
 use crate::socket::mux::Mux;
 
@@ -96,7 +97,7 @@ async fn read(task: &StreamTask, mut reader: impl AsyncRead + Unpin) -> io::Resu
         }
 
         let event =
-            StreamEvent::Frames { stream: task.stream, server: task.to, frames, received: Instant::now() };
+            StreamEvent::Frames { stream: task.stream, server: task.to, frames, received: clock::now() };
         if task.events.send(event).await.is_err() {
             break;
         }

@@ -205,6 +205,12 @@ impl Egress {
     #[allow(clippy::disallowed_methods, reason = "this is the egress filter")]
     pub(crate) async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {
         self.check(to)?;
+        #[cfg(feature = "simulation")]
+        if crate::simulation::current_host().is_some() {
+            // A simulated node must never reach the real network.
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+
         let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         #[cfg(target_os = "linux")]
         if !stays_private(to.ip()) {

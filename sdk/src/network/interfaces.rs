@@ -16,7 +16,7 @@ use std::time::Duration;
 use if_addrs::IfAddr;
 use meetpoint_agent::Interface;
 use meetpoint_io::route::DEFAULT_ROUTE_ADDRS;
-pub(crate) use meetpoint_io::route::{ipv6_only_source, source_towards};
+pub(crate) use meetpoint_io::route::ipv6_only_source;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
 #[cfg(target_os = "linux")]
@@ -39,6 +39,11 @@ const DEBOUNCE_DELAY: Duration = Duration::from_millis(10);
 /// All addresses of all interfaces that are up, loopback included. Those that other machines can most likely reach come first: those
 /// of the interface with the default route. The last ones are those of bridges that only this machine has, such as Docker's.
 pub(crate) fn list() -> io::Result<Vec<Interface>> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = crate::simulation::current_host() {
+        return Ok(host.interfaces());
+    }
+
     let all = if_addrs::get_if_addrs()?;
     let mut up: Vec<_> = all.into_iter().filter(if_addrs::Interface::is_oper_up).collect();
     let sources = DEFAULT_ROUTE_ADDRS.map(|ip| source_towards(SocketAddr::new(ip, 1)));
@@ -57,8 +62,23 @@ pub(crate) fn list() -> io::Result<Vec<Interface>> {
         .collect())
 }
 
+/// Returns the source address that this machine would use for `remote`, or `None` without a route.
+pub(crate) fn source_towards(remote: SocketAddr) -> Option<IpAddr> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = crate::simulation::current_host() {
+        return host.source_towards(remote);
+    }
+
+    meetpoint_io::route::source_towards(remote)
+}
+
 /// The addresses of point-to-point interfaces.
 pub(crate) fn tunnels() -> Vec<IpAddr> {
+    #[cfg(feature = "simulation")]
+    if crate::simulation::current_host().is_some() {
+        return Vec::new();
+    }
+
     let all = if_addrs::get_if_addrs().unwrap_or_default();
     all.iter().filter(|interface| interface.is_p2p()).map(if_addrs::Interface::ip).collect()
 }
@@ -84,12 +104,17 @@ pub(crate) fn is_own(ip: IpAddr) -> bool {
 
 /// The default router for IPv4, and its interface; `None` if there is none or the system does not tell.
 pub(crate) fn default_gateway() -> Option<Gateway> {
+    #[cfg(feature = "simulation")]
+    if crate::simulation::current_host().is_some() {
+        return None;
+    }
+
     gateway::find(|| source_towards(SocketAddr::new(DEFAULT_ROUTE_ADDRS[0], 1)))
 }
 
 /// Waits for changes of the machine's addresses and routes.
 pub(crate) struct Watch {
-    kernel: Option<Changes>,
+    reports: Reports,
     untold: Interval,
     /// Something has changed; by then all reports of the change are here.
     settled_at: Option<Instant>,
@@ -100,13 +125,7 @@ impl Watch {
     pub(crate) fn new() -> Self {
         let mut untold = interval(POLL_INTERVAL);
         untold.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self {
-            kernel: Changes::open()
-                .inspect_err(|error| tracing::debug!(%error, "failed to subscribe to address changes"))
-                .ok(),
-            untold,
-            settled_at: None,
-        }
+        Self { reports: Reports::open(), untold, settled_at: None }
     }
 
     /// Waits until addresses and routes should be read again. Cancelling loses nothing.
@@ -115,24 +134,47 @@ impl Watch {
             if let Some(at) = self.settled_at {
                 sleep_until(at).await;
                 self.settled_at = None;
-                if let Some(kernel) = &self.kernel {
+                if let Reports::Kernel(kernel) = &self.reports {
                     kernel.drain();
                 }
                 return;
             }
             tokio::select! {
-                () = told(&self.kernel) => self.settled_at = Some(Instant::now() + DEBOUNCE_DELAY),
+                () = self.reports.next() => self.settled_at = Some(Instant::now() + DEBOUNCE_DELAY),
                 _ = self.untold.tick() => return,
             }
         }
     }
 }
 
-/// Waits for the kernel's next report, if it gives any.
-async fn told(kernel: &Option<Changes>) {
-    match kernel {
-        Some(kernel) => kernel.wait().await,
-        None => std::future::pending().await,
+/// The source of reports about changes.
+enum Reports {
+    None,
+    Kernel(Changes),
+    #[cfg(feature = "simulation")]
+    Simulated(tokio::sync::watch::Receiver<()>),
+}
+
+impl Reports {
+    fn open() -> Self {
+        #[cfg(feature = "simulation")]
+        if let Some(host) = crate::simulation::current_host() {
+            return Self::Simulated(host.interface_changes());
+        }
+
+        Changes::open()
+            .inspect_err(|error| tracing::debug!(%error, "failed to subscribe to address changes"))
+            .map_or(Self::None, Self::Kernel)
+    }
+
+    async fn next(&mut self) {
+        match self {
+            Self::None => std::future::pending().await,
+            Self::Kernel(kernel) => kernel.wait().await,
+            // The host outlives its tasks, so the channel stays open.
+            #[cfg(feature = "simulation")]
+            Self::Simulated(changes) => changes.changed().await.unwrap_or_default(),
+        }
     }
 }
 

@@ -6,11 +6,11 @@ use meetpoint_agent::{BackoffConfig, Config, NatCheck, NatCheckStep};
 use meetpoint_proto::NatBehavior;
 use meetpoint_proto::wire::{Profile, StunServer};
 use tokio::time::sleep_until;
-use web_time::Instant;
 
 use super::egress::{Egress, fresh_socket};
 use super::interfaces;
 use super::route;
+use crate::clock;
 use crate::key::NodeKey;
 
 /// Larger than any STUN answer, which a network without fragments bounds.
@@ -33,14 +33,14 @@ pub async fn nat_behavior(server: StunServer) -> io::Result<Option<NatBehavior>>
     let mut socket = fresh_socket(ipv6)?;
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(io::Error::other)?;
-    let mut check = NatCheck::new(nobody()?, Instant::now(), server, interfaces::list()?, seed);
+    let mut check = NatCheck::new(nobody()?, clock::now(), server, interfaces::list()?, seed);
     let mut buffer = vec![0; MAX_DATAGRAM_LEN];
     loop {
         while let Some(step) = check.poll_step() {
             match step {
                 NatCheckStep::Reopen => {
                     socket = fresh_socket(ipv6)?;
-                    check.opened(Instant::now(), Some(socket.local_addr()?.port()));
+                    check.opened(clock::now(), Some(socket.local_addr()?.port()));
                 }
                 NatCheckStep::Trace { to, payload, most } => {
                     check.route_told(&route::trace(&egress, to, &payload, most).await);
@@ -54,11 +54,11 @@ pub async fn nat_behavior(server: StunServer) -> io::Result<Option<NatBehavior>>
         }
         let Some(due) = check.poll_timeout() else { return Ok(check.behavior()) };
         tokio::select! {
-            () = sleep_until(due.into()) => check.handle_timeout(Instant::now()),
+            () = sleep_until(due.into()) => check.handle_timeout(clock::now()),
             received = socket.recv_from(&mut buffer) => {
                 // An error is a late ICMP report about something sent; the next one goes on.
                 if let Ok((len, source)) = received {
-                    check.handle(Instant::now(), source, &buffer[..len]);
+                    check.handle(clock::now(), source, &buffer[..len]);
                 }
             }
         }

@@ -33,6 +33,11 @@ const REPORT_TIMEOUTS: [Duration; 4] =
 /// The routers that answer to a time to live of 1, 2 and so on, up to `most` or the internet's first router; `None` for
 /// one that does not answer. Empty where the system does not pass reports on.
 pub(crate) async fn trace(egress: &Egress, to: SocketAddr, request: &[u8], most: u8) -> Vec<Option<IpAddr>> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = crate::simulation::current_host() {
+        return host.routers();
+    }
+
     let mut hops = Vec::new();
     for ttl in 1..=most {
         let reports = match Reports::open(to) {

@@ -1,10 +1,9 @@
 //! The methods of [`Node`] that explain its connectivity.
 
-use web_time::Instant;
-
 use super::Node;
 use crate::api::explain::explain;
 use crate::api::peer_ref::PeerRef;
+use crate::clock;
 
 impl Node {
     /// Returns a human-readable explanation of this node's connectivity to a peer.
@@ -27,7 +26,7 @@ impl Node {
     #[must_use]
     pub fn explain(&self, peer: impl Into<PeerRef>) -> String {
         let PeerRef(word) = peer.into();
-        explain(&self.current_name(), self.shared(), &word, Instant::now())
+        explain(&self.current_name(), self.shared(), &word, clock::now())
     }
 
     /// Returns `true` if the server has advertised a relay that this node can use.

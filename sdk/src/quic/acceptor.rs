@@ -97,7 +97,7 @@ impl Acceptor {
         match self.paths.peer_at(incoming.remote_address()) {
             Some(peer) if self.allowlist.contains(&peer) && !self.protocols.is_stopped() => {
                 let config = self.protocols.config_for(PathProfile::of(&self.paths, &peer));
-                self.handshakes.spawn(handshake(incoming, peer, config));
+                self.handshakes.spawn(handshake(incoming, peer, config, Arc::clone(&self.paths)));
             }
             _ => {
                 tracing::debug!(from = %incoming.remote_address(), "incoming connection refused");
@@ -112,6 +112,7 @@ async fn handshake(
     incoming: Incoming,
     peer: NodeId,
     config: Option<ServerConfig>,
+    paths: Arc<PathTable>,
 ) -> Result<(NodeId, Connection), AcceptError> {
     let (connecting, task) = with_spawned_task(|| match config {
         Some(config) => incoming.accept_with(Arc::new(config)),
@@ -128,5 +129,9 @@ async fn handshake(
         connection.close(CLOSE_WRONG_PATH, b"this path was verified for a different key");
         return Err(AcceptError::WrongPath);
     }
+
+    // The peer already counts as connected, so a lost path must not close the connection. However,
+    // only a new path shows that the peer still has access.
+    timeout(ACCEPT_TIMEOUT, paths.wait_for_path(&peer)).await.map_err(|_elapsed| AcceptError::TimedOut)?;
     Ok((peer, connection))
 }

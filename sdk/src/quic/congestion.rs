@@ -368,7 +368,7 @@ mod tests {
     #[test]
     fn a_new_path_opens_a_window_that_is_smaller_than_the_bytes_in_flight() {
         const IN_FLIGHT: u64 = 1 << 20;
-        let now = Instant::now();
+        let now = crate::clock::now();
         let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
         controller.on_end_acks(now, IN_FLIGHT, false, Some(1));
         controller.on_congestion_event(now, now, false, 1);
@@ -380,7 +380,7 @@ mod tests {
 
     #[test]
     fn a_new_path_opens_a_window_that_was_filled_before_a_timer_declared_a_loss() {
-        let now = Instant::now();
+        let now = crate::clock::now();
         let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
         controller.on_end_acks(now, 0, false, Some(1));
         let filled = controller.window();
@@ -394,7 +394,7 @@ mod tests {
 
     #[test]
     fn the_window_on_a_new_path_always_has_room_for_a_long_packet() {
-        let now = Instant::now();
+        let now = crate::clock::now();
         let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
         controller.on_mtu_update(JUMBO_PACKET_LEN);
 
@@ -408,7 +408,7 @@ mod tests {
 
     #[test]
     fn long_packets_widen_the_first_window_until_one_is_lost() {
-        let (now, least) = (Instant::now(), MIN_JUMBO_PACKETS * u64::from(JUMBO_PACKET_LEN));
+        let (now, least) = (crate::clock::now(), MIN_JUMBO_PACKETS * u64::from(JUMBO_PACKET_LEN));
         let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
         assert!(controller.window() < least);
         controller.on_mtu_update(JUMBO_PACKET_LEN);

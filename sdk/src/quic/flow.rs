@@ -42,7 +42,7 @@ use meetpoint_io::time::{sleep, timeout};
 use parking_lot::Mutex;
 use quinn::{Connection, StreamId, VarInt};
 use tokio::sync::Notify;
-use web_time::{Duration, Instant};
+use web_time::Duration;
 
 use super::congestion::Signals;
 use super::datagrams::mark::RESUME;
@@ -53,6 +53,8 @@ pub(super) use budget::{Account, Budget, INITIAL_WINDOW};
 pub(super) use frames::lower_stream_windows;
 use frames::{Frame, Frames};
 use receiver::Receiver;
+
+use crate::clock;
 pub(super) use streams::BASE_STREAM_WINDOW;
 
 /// The streams of each kind that a peer may open until it is known whether it needs more. quinn
@@ -81,7 +83,7 @@ pub(crate) struct Flow {
 impl Flow {
     pub(super) fn new(stream_window: u32, max_streams: u32) -> Self {
         Self {
-            receiver: Mutex::new(Receiver::new(Instant::now(), stream_window.into())),
+            receiver: Mutex::new(Receiver::new(clock::now(), stream_window.into())),
             max_streams,
             opened: Mutex::default(),
             rescheduled: Notify::new(),
@@ -152,7 +154,7 @@ impl Flow {
         frames::lower_credit(payload, |stream, offered| {
             self.update(|receiver| match stream {
                 Some(id) => receiver.on_max_stream_data(id, offered),
-                None => receiver.on_max_data(Instant::now(), offered),
+                None => receiver.on_max_data(clock::now(), offered),
             })
         });
     }

@@ -11,6 +11,7 @@ use quinn::Connecting;
 use web_time::{Duration, Instant};
 
 use super::{Liveness, PostQuantum, Quic, SERVER_NAME};
+use crate::clock;
 use crate::socket::paths::SyntheticAddr;
 
 /// The number of round trips within which the path must be verified. After that, QUIC would soon
@@ -60,7 +61,7 @@ impl Quic {
         let addr = SyntheticAddr::of(&peer).socket_addr();
         let connecting = Mutex::new(Some(self.endpoint.connect_with(config, addr, SERVER_NAME).ok()?));
         let attempt =
-            Arc::new(Attempt { peer, usable_until: Instant::now() + rtt * MAX_ROUND_TRIPS, connecting });
+            Arc::new(Attempt { peer, usable_until: clock::now() + rtt * MAX_ROUND_TRIPS, connecting });
 
         let mut waiting = self.early.0.lock();
         waiting.retain(|attempt| attempt.strong_count() > 0);

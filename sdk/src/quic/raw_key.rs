@@ -18,7 +18,6 @@ use rustls::{
 };
 
 use super::PostQuantum;
-use super::allowlist::PeerAllowlist;
 use crate::key::NodeKey;
 
 #[cfg(target_family = "wasm")]
@@ -56,15 +55,15 @@ pub(crate) fn client_config(
     Ok(config)
 }
 
-/// TLS of the accepting side: proves `identity`, accepts the keys in `allowlist`.
+/// TLS of the accepting side: proves `identity`, and lets the peer prove any key. The
+/// [acceptor](super::acceptor) compares that key with the one that it has admitted.
 pub(crate) fn server_config(
     identity: &Arc<CertifiedKey>,
-    allowlist: Arc<PeerAllowlist>,
     post_quantum: PostQuantum,
 ) -> Result<ServerConfig, Error> {
     let mut config = ServerConfig::builder_with_provider(provider_for(post_quantum))
         .with_protocol_versions(&[&rustls::version::TLS13])?
-        .with_client_cert_verifier(Arc::new(RawKeyVerifier::new(Accepts::PeerAllowlist(allowlist))))
+        .with_client_cert_verifier(Arc::new(RawKeyVerifier::new(Accepts::Any)))
         .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(Arc::clone(identity))));
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
@@ -91,7 +90,7 @@ fn node_of(spki: &CertificateDer<'_>) -> Option<NodeId> {
 #[derive(Debug)]
 enum Accepts {
     Only(NodeId),
-    PeerAllowlist(Arc<PeerAllowlist>),
+    Any,
 }
 
 /// Accepts raw keys by comparing them. The provider verifies signatures.
@@ -109,7 +108,7 @@ impl RawKeyVerifier {
         let peer = node_of(spki).filter(|_| others.is_empty()).ok_or(CertificateError::BadEncoding)?;
         let accepted = match &self.accepts {
             Accepts::Only(expected) => *expected == peer,
-            Accepts::PeerAllowlist(allowlist) => allowlist.contains(&peer),
+            Accepts::Any => true,
         };
         if accepted { Ok(()) } else { Err(CertificateError::ApplicationVerificationFailure.into()) }
     }
@@ -201,10 +200,8 @@ mod tests {
         const DENIED: Option<CertificateError> = Some(CertificateError::ApplicationVerificationFailure);
         const MALFORMED: Option<CertificateError> = Some(CertificateError::BadEncoding);
         let id = |secret| NodeKey::from_secret(&[secret; 32]).id();
-        let allowlist = Arc::<PeerAllowlist>::default();
-        assert!(allowlist.admit(id(1)) && allowlist.admit(id(2)));
         let only = RawKeyVerifier::new(Accepts::Only(id(1)));
-        let any_of = RawKeyVerifier::new(Accepts::PeerAllowlist(allowlist));
+        let any = RawKeyVerifier::new(Accepts::Any);
         let short = CertificateDer::from(spki(1)[..43].to_vec());
         let long = CertificateDer::from([&spki(1)[..], &[0]].concat());
         let mut other_curve = spki(1).to_vec();
@@ -213,13 +210,12 @@ mod tests {
         let cases = [
             ("the key", &only, vec![spki(1)], None),
             ("another", &only, vec![spki(2)], DENIED),
-            ("an admitted key", &any_of, vec![spki(2)], None),
-            ("one not admitted", &any_of, vec![spki(3)], DENIED),
+            ("any key", &any, vec![spki(2)], None),
             ("a chain", &only, vec![spki(1), spki(1)], MALFORMED),
             ("a byte short", &only, vec![short], MALFORMED),
             ("a byte long", &only, vec![long], MALFORMED),
             ("an algorithm that is not Ed25519", &only, vec![other_curve.into()], MALFORMED),
-            ("nothing", &any_of, vec![Vec::new().into()], MALFORMED),
+            ("nothing", &any, vec![Vec::new().into()], MALFORMED),
         ];
         for (name, verifier, chain, expect) in cases {
             let expect = expect.map_or(Ok(()), |error| Err(Error::from(error)));

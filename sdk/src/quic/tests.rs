@@ -1,7 +1,6 @@
 //! Two or more nodes on real sockets of the loopback interface.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
-use std::time::Instant;
 
 use meetpoint_test_support::binary::STEP_TIMEOUT;
 use quinn::{ConnectionError, RecvStream, SendStream};
@@ -11,6 +10,7 @@ use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
+use crate::clock;
 use crate::socket::demux::StunDatagram;
 use crate::socket::jumbo::BASE_PACKET_LEN;
 use crate::socket::mux::{BindAddrs, SocketStats};
@@ -122,9 +122,9 @@ async fn connect(a: &Node, b: &mut Node) -> (Connection, Connection) {
 }
 
 async fn wait_until(what: &str, condition: impl Fn() -> bool) {
-    let since = Instant::now();
+    let since = clock::now();
     while !condition() {
-        assert!(since.elapsed() < STEP_TIMEOUT, "waited in vain until {what}");
+        assert!(clock::since(since) < STEP_TIMEOUT, "waited in vain until {what}");
         sleep(Duration::from_millis(1)).await;
     }
 }

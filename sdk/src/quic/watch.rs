@@ -18,11 +18,12 @@ use std::sync::Arc;
 use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::NodeId;
 use quinn::Connection;
-use web_time::{Duration, Instant};
+use web_time::Duration;
 
 use super::congestion::Signals;
 use super::datagrams::nudge;
 use super::phrases;
+use crate::clock;
 use crate::socket::paths::{PathTable, Route};
 
 /// How long a connection waits for a new path, unless the node is set to something else. That is enough to punch one a few times.
@@ -73,7 +74,7 @@ pub(super) fn lost(
     }
 }
 
-/// Restarts the flow of data after each change of the path, and after each pause.
+/// Restarts the flow of data after each change of the path, each outage and each pause.
 async fn follow(
     paths: &PathTable,
     peer: &NodeId,
@@ -110,7 +111,7 @@ async fn follow(
         };
         route = tokio::select! {
             never = resuming => match never {},
-            route = paths.wait_for_route_change(peer, route) => route,
+            route = paths.wait_for_change_or_recovery(peer, route) => route,
         };
         has_changed = true;
     }
@@ -171,7 +172,7 @@ async fn resume(connection: &Connection) {
     signals.reopen();
 
     for _ in 0..MAX_PROBES {
-        let sent = Some(Instant::now());
+        let sent = Some(clock::now());
         if !nudge(connection) {
             return;
         }

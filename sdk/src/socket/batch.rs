@@ -27,6 +27,7 @@ use tokio::sync::Notify;
 use web_time::{Duration, Instant};
 
 use super::last_packet;
+use crate::clock;
 use crate::tasks::Runtimes;
 
 /// The datagrams in one of quinn's transmits, if it has more to send.
@@ -61,7 +62,7 @@ pub(crate) trait BatchSocket: AsyncUdpSocket {
 pub(crate) fn send(socket: &impl BatchSocket, transmit: &Transmit<'_>) -> io::Result<()> {
     let send = |transmit: &Transmit<'_>| socket.send_batch(transmit);
     let push = |batch: &RefCell<Batch>| {
-        batch.borrow_mut().push(Instant::now(), transmit, socket.max_transmit_segments(), send)
+        batch.borrow_mut().push(clock::now(), transmit, socket.max_transmit_segments(), send)
     };
     BATCH.try_with(push).unwrap_or_else(|_| send(transmit))
 }

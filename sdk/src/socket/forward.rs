@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn forwarding_is_rate_limited() {
-        let (forwarding, now) = (Forwarding::default(), Instant::now());
+        let (forwarding, now) = (Forwarding::default(), crate::clock::now());
         let taken = (0..MAX_PER_SECOND + 10).filter(|_| forwarding.take(now)).count();
         assert_eq!(taken, MAX_PER_SECOND as usize);
         assert!(forwarding.take(now + Duration::from_secs(1)));

@@ -20,6 +20,11 @@ const HEADERS_LEN: u16 = 48;
 
 /// Whether this machine would send a packet of [`JUMBO_PACKET_LEN`] to a private or local address. Only a probe shows that it arrives.
 pub(crate) fn is_jumbo(remote: SocketAddr) -> bool {
+    #[cfg(feature = "simulation")]
+    if crate::simulation::current_host().is_some() {
+        return false;
+    }
+
     addr::classify(remote.ip()) != AddressClass::Public
         && route_mtu(remote).is_some_and(|mtu| mtu >= i32::from(JUMBO_PACKET_LEN + HEADERS_LEN))
 }

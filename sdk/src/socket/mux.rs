@@ -47,9 +47,9 @@ use super::pieces::Pieces;
 use super::punch_sockets::{PunchSockets, ReceivedDatagram};
 use super::receive::MAX_READ_FAILURES;
 use super::relay::{self, ReceiveQueue, StreamQueues};
+use crate::clock;
 use crate::limits::LimitLog;
 use crate::network::egress::Egress;
-use crate::network::udp::SockRef;
 
 pub(crate) mod data_channels;
 mod early;
@@ -207,7 +207,7 @@ impl Mux {
     pub(crate) fn send_to(&self, remote: SocketAddr, bytes: &[u8], ttl: Option<u8>) -> io::Result<()> {
         let remote = self.egress.nat64.outgoing(addr::unmap(remote));
         let family = self.family_of(remote).ok_or(io::ErrorKind::Unsupported)?;
-        self.egress.send_with_ttl(&SockRef::from(&*family.socket()?), remote, bytes, ttl)
+        family.socket()?.send_to(&self.egress, remote, bytes, ttl)
     }
 
     /// The streams that relayed data goes by.
@@ -450,7 +450,7 @@ impl Mux {
     /// Leaves only QUIC's packets in the batch. Buffers without any stay, with length zero, so that QUIC's own limit on work per
     /// turn also holds under a flood of other datagrams.
     fn sort_batch(&self, buffers: &mut [IoSliceMut<'_>], metas: &mut [RecvMeta]) {
-        let received = Instant::now();
+        let received = clock::now();
         let sources = self.paths.sources();
         for (buffer, meta) in buffers.iter_mut().zip(metas) {
             meta.addr = self.egress.nat64.incoming(meta.addr);

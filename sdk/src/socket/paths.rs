@@ -142,6 +142,8 @@ struct Peer {
     is_jumbo: bool,
     /// The round-trip time of the route, as measured by connectivity checks.
     rtt: Option<Duration>,
+    /// How often the route has changed, or has responded again after a silence.
+    recoveries: u32,
     /// The departure reported by the server. `None` if the peer is online or merely unresponsive.
     departure: Option<Departure>,
     /// The validated pairs, most recent first. Each is a key in `Table::sources`.
@@ -163,6 +165,7 @@ impl Peer {
             route: None,
             is_jumbo: false,
             rtt: None,
+            recoveries: 0,
             departure: None,
             remotes: VecDeque::new(),
             sent: AtomicU64::new(0),
@@ -342,6 +345,18 @@ impl PathTable {
         self.table.read().peers.get(&SyntheticAddr::of(peer))?.rtt
     }
 
+    /// Records that the route to `peer` responds again after a silence.
+    pub(crate) fn note_recovery(&self, peer: &NodeId) {
+        if let Some(entry) = self.table.write().peers.get_mut(&SyntheticAddr::of(peer)) {
+            entry.recoveries = entry.recoveries.wrapping_add(1);
+        }
+        self.changed.notify(peer);
+    }
+
+    fn recoveries(&self, peer: &NodeId) -> Option<u32> {
+        Some(self.table.read().peers.get(&SyntheticAddr::of(peer))?.recoveries)
+    }
+
     /// Returns the peer with this synthetic address.
     pub(crate) fn peer_at(&self, addr: SocketAddr) -> Option<NodeId> {
         let addr = SyntheticAddr::from_socket_addr(addr)?;
@@ -477,6 +492,7 @@ impl Table {
     fn select(&mut self, id: &NodeId, pair: CandidatePair, is_jumbo: bool) {
         let route = self.route_for(pair);
         if let Some(peer) = self.peers.get_mut(&SyntheticAddr::of(id)) {
+            peer.recoveries = peer.recoveries.wrapping_add(u32::from(peer.route != route));
             peer.route = route;
             peer.is_jumbo = is_jumbo;
         }

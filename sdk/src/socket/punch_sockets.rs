@@ -19,12 +19,12 @@ use parking_lot::RwLock;
 use quinn::udp::Transmit;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use web_time::Instant;
 
 use super::demux::StunDatagram;
 use super::receive::receive;
-use crate::network::egress::{Egress, fresh_socket};
-use crate::network::udp::{SockRef, UdpSocket};
+use crate::clock;
+use crate::network::datagram_socket::DatagramSocket;
+use crate::network::egress::Egress;
 use crate::tasks::Tasks;
 
 /// Larger than any datagram of a peer's: QUIC's have 1,200 bytes.
@@ -57,7 +57,7 @@ struct Table {
 /// A socket and its reader, which ends with it.
 #[derive(Debug)]
 struct Extra {
-    socket: Arc<UdpSocket>,
+    socket: Arc<DatagramSocket>,
     _reader: DropGuard,
 }
 
@@ -77,7 +77,7 @@ impl PunchSockets {
         let mut table = self.table.write();
         for opened in 0..count {
             let number = first.wrapping_add(opened);
-            let socket = match fresh_socket(ipv6 || self.egress.nat64.is_active()) {
+            let socket = match DatagramSocket::fresh(ipv6 || self.egress.nat64.is_active()) {
                 Ok(socket) => Arc::new(socket),
                 Err(error) => {
                     tracing::debug!(%error, opened, count, "failed to open additional sockets for \
@@ -115,7 +115,7 @@ impl PunchSockets {
     ) -> io::Result<()> {
         let table = self.table.read();
         let extra = table.sockets.get(&number).ok_or(io::ErrorKind::NotFound)?;
-        self.egress.send_with_ttl(&SockRef::from(&*extra.socket), to, bytes, ttl)
+        extra.socket.send_to(&self.egress, to, bytes, ttl)
     }
 
     /// From now on QUIC's data to `remote` goes by this socket, or by the main one.
@@ -139,7 +139,7 @@ impl PunchSockets {
         let size = transmit.segment_size.unwrap_or(transmit.contents.len()).max(1);
         for datagram in transmit.contents.chunks(size) {
             // If the socket is full the datagram is lost, as it may be anywhere in the network.
-            if let Err(error) = self.egress.send_to(&SockRef::from(&*extra.socket), remote, datagram) {
+            if let Err(error) = extra.socket.send_to(&self.egress, remote, datagram, None) {
                 tracing::trace!(%remote, %error, "send failed");
             }
         }
@@ -148,7 +148,7 @@ impl PunchSockets {
 }
 
 async fn read(
-    socket: Arc<UdpSocket>,
+    socket: Arc<DatagramSocket>,
     number: u16,
     stun: mpsc::Sender<StunDatagram>,
     quic: mpsc::Sender<ReceivedDatagram>,
@@ -158,7 +158,7 @@ async fn read(
         let bytes: Box<[u8]> = buffer[..len].into();
         // If the receiver is behind, the datagram is dropped.
         if stun::is_stun(&bytes) {
-            let (socket, received) = (Socket::Extra(number), Instant::now());
+            let (socket, received) = (Socket::Extra(number), clock::now());
             let _ = stun.try_send(StunDatagram { socket, source, bytes, received });
         } else {
             let _ = quic.try_send((source, bytes));
@@ -177,13 +177,18 @@ mod tests {
 
     const SOCKET_COUNT: u16 = 256;
 
-    fn sockets(punch_sockets: &PunchSockets) -> Vec<Weak<UdpSocket>> {
+    fn sockets(punch_sockets: &PunchSockets) -> Vec<Weak<DatagramSocket>> {
         let table = punch_sockets.table.read();
         table.sockets.values().map(|extra| Arc::downgrade(&extra.socket)).collect()
     }
 
     /// A closed socket is dropped, and its reader is gone.
-    async fn left(punch_sockets: &PunchSockets, tasks: &Tasks, sockets: &[Weak<UdpSocket>], kept: usize) {
+    async fn left(
+        punch_sockets: &PunchSockets,
+        tasks: &Tasks,
+        sockets: &[Weak<DatagramSocket>],
+        kept: usize,
+    ) {
         assert_eq!(punch_sockets.table.read().sockets.len(), kept);
         let ended = async {
             while tasks.count() > kept {

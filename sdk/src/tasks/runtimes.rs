@@ -54,6 +54,12 @@ impl Runtimes {
     /// The thread inherits the caller's signal mask and network namespace.
     pub(crate) fn current() -> io::Result<Arc<Self>> {
         let application = Handle::current();
+        #[cfg(feature = "simulation")]
+        if crate::simulation::current_host().is_some() {
+            // A simulated node must stay on the runtime that has the virtual clock.
+            return Ok(Self::new(application.clone(), application, CancellationToken::new()));
+        }
+
         let mut all = ALL.lock();
         all.retain(|(_, runtimes)| runtimes.strong_count() > 0);
 
@@ -63,15 +69,7 @@ impl Runtimes {
         }
 
         let stop = CancellationToken::new();
-        let runtimes = Arc::new(Self {
-            application,
-            background: start_thread(stop.clone())?,
-            movable: Mutex::new(Some(HashMap::new())),
-            has_moved: AtomicBool::new(false),
-            shutdown: CancellationToken::new(),
-            shutdown_delays: TaskTracker::new(),
-            _stop: stop.clone().drop_guard(),
-        });
+        let runtimes = Self::new(application, start_thread(stop.clone())?, stop.clone());
         all.push((runtimes.application.id(), Arc::downgrade(&runtimes)));
 
         let sentinel = Sentinel(Arc::downgrade(&runtimes));
@@ -82,9 +80,27 @@ impl Runtimes {
         Ok(runtimes)
     }
 
+    fn new(application: Handle, background: Handle, stop: CancellationToken) -> Arc<Self> {
+        Arc::new(Self {
+            application,
+            background,
+            movable: Mutex::new(Some(HashMap::new())),
+            has_moved: AtomicBool::new(false),
+            shutdown: CancellationToken::new(),
+            shutdown_delays: TaskTracker::new(),
+            _stop: stop.drop_guard(),
+        })
+    }
+
     /// Spawns a movable task. It must replace its timers and sockets once [`Runtimes::has_moved`]
     /// returns `true`.
     pub(crate) fn spawn_movable(self: &Arc<Self>, task: BoxFuture<'static, ()>) {
+        #[cfg(feature = "simulation")]
+        if crate::simulation::current_host().is_some() {
+            self.application.spawn(crate::simulation::inherit_host(task));
+            return;
+        }
+
         let mut movable = self.movable.lock();
         let Some(slots) = &mut *movable else {
             self.background.spawn(task);

@@ -392,6 +392,7 @@ impl Agent {
                 self.env.push(Output::DataChannel { peer, id, command });
             }
             PathOutput::Path(path) => self.env.push(Output::Path { peer, path }),
+            PathOutput::Recovered => self.env.push(Output::PathRecovered { peer }),
             PathOutput::AcceptFrom(pair) => self.env.push(Output::Hear { peer, pair }),
             PathOutput::Lost { is_held } => {
                 // The most likely cause is a NAT restart, so refresh the node's server-observed

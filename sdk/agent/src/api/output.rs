@@ -120,6 +120,11 @@ pub enum Output {
         /// The stream.
         stream: StreamId,
     },
+    /// The path to a peer responds again after a silence. Data that was sent meanwhile may be lost.
+    PathRecovered {
+        /// The peer.
+        peer: NodeId,
+    },
     /// Open, connect or close a WebRTC data channel.
     DataChannel {
         /// The peer.

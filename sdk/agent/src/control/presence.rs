@@ -9,7 +9,7 @@ use rand_chacha::rand_core::Rng;
 use web_time::{Duration, Instant};
 
 use super::handshake::{MAX_CERTIFICATE_LIFETIME_S, verify_own_certificate};
-use super::recovery::Outstanding;
+use super::recovery::{Outstanding, URGENT_TRIAL_INTERVAL, Urgency};
 use super::{Control, State, Step};
 use crate::api::Output;
 use crate::env::Env;
@@ -160,9 +160,13 @@ impl Presence {
     }
 
     /// Returns when the next ping is due, either as a keepalive or because a response is overdue.
-    pub(super) fn next_ping(&self) -> Instant {
+    pub(super) fn next_ping(&self, urgency: Urgency) -> Instant {
         let keepalive = match self.dormant_interval {
             Some(interval) => self.last_ping + interval,
+            // The peer's introduction would be lost if a NAT has forgotten the connection meanwhile.
+            None if urgency == Urgency::Urgent => {
+                self.last_received.max(self.last_ping) + URGENT_TRIAL_INTERVAL
+            }
             None => self.last_received.max(self.last_ping) + self.idle_timeout / PINGS_PER_IDLE_TIMEOUT,
         };
 

@@ -258,6 +258,9 @@ impl PathAgent {
         }
 
         let is_new = !self.pairs.is_valid(pair);
+        if self.pairs.is_selected_but_unresponsive(pair) {
+            self.push(Output::Recovered);
+        }
         let change = self.pairs.on_response(now, &confirmation, now.saturating_duration_since(since));
         if self.pairs.is_valid(pair) {
             self.keys.set_proven(sent.ticket);

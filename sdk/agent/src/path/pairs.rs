@@ -382,6 +382,12 @@ impl Pairs {
         change
     }
 
+    /// Returns whether data is still sent on `pair`, although it has stopped responding.
+    pub(super) fn is_selected_but_unresponsive(&self, pair: CandidatePair) -> bool {
+        self.selected == Some(pair)
+            && self.valid.get(&pair).is_some_and(|valid| valid.unanswered >= FAILOVER_THRESHOLD)
+    }
+
     /// Creates or updates the state of the pair that a response arrived on.
     fn update_pair(&mut self, response: &CheckResponse, kind: PathKind) {
         let pair = response.pair;

@@ -89,22 +89,25 @@ fn a_stranded_node_replaces_a_stale_connection_to_its_only_server() {
 }
 
 #[test]
-fn a_stranded_node_with_a_working_connection_sends_one_ping() {
+fn a_stranded_node_keeps_a_working_connection_but_checks_it_regularly() {
     let (mut rig, _) = member(2);
     strand(&mut rig);
-    rig.advance(S);
-    rig.tell(ServerMessage::Pong { seq: 1 });
-    rig.advance(15 * S);
+
+    rig.advance(600 * MS);
+    for seq in 1..=5 {
+        rig.tell(ServerMessage::Pong { seq });
+        rig.advance(2_100 * MS);
+    }
 
     let pings = rig.log.iter().filter(|output| format!("{output:?}").contains("Ping")).count();
-    assert_eq!((pings, gone_to(&mut rig)), (1, (vec![], vec![])));
+    assert_eq!((pings, gone_to(&mut rig)), (6, (vec![], vec![])));
 }
 
 #[test]
 fn a_stranded_node_replaces_a_connection_that_only_receives() {
     let (mut rig, _) = member(1);
     strand(&mut rig);
-    rig.advance(S);
+    rig.advance(600 * MS);
 
     rig.tell(ServerMessage::Ping { seq: 9 });
     rig.advance(S);

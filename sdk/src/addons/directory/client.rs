@@ -18,11 +18,12 @@ use web_time::{Duration, Instant};
 
 use super::error::{DirectoryError, is_transient};
 use super::queue::BatchOutcome;
-pub(super) use crate::clock::unix_ms;
+use crate::clock;
 use crate::network::http::{self, HttpError, Method, Request, Response};
 use crate::server::signed_request;
 use crate::server::stream::{self, OpenOptions, ServerStream};
 use crate::server::url::ServerUrl;
+pub(super) use clock::unix_ms;
 
 /// The content type of JSON.
 pub(super) const JSON: &str = "application/json";
@@ -265,14 +266,14 @@ impl Client {
 
     fn take_idle(&self, server: &ServerUrl) -> Option<ServerStream> {
         let mut idle = self.idle.lock();
-        idle.retain(|idle| idle.server == *server && idle.since.elapsed() < IDLE_TIMEOUT);
+        idle.retain(|idle| idle.server == *server && clock::since(idle.since) < IDLE_TIMEOUT);
         idle.pop().map(|idle| idle.stream)
     }
 
     fn keep(&self, server: ServerUrl, stream: ServerStream) {
         let mut idle = self.idle.lock();
         if idle.len() < MAX_IDLE {
-            idle.push(Idle { server, since: Instant::now(), stream });
+            idle.push(Idle { server, since: clock::now(), stream });
         }
     }
 }

@@ -12,7 +12,7 @@ use web_time::{Duration, Instant};
 
 use super::client::Client;
 use crate::api::shared::Shared;
-use crate::clock::millis;
+use crate::clock::{self, millis};
 
 /// How often the node tells the server of its work. The server forgets a report after 90 seconds.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -57,7 +57,7 @@ impl Work {
 
     fn metrics(&self, peers: usize) -> NodeMetrics {
         NodeMetrics {
-            uptime_ms: millis(self.started.elapsed()),
+            uptime_ms: millis(clock::since(self.started)),
             peers: peers as u64,
             bytes_in: self.bytes_in.load(Relaxed),
             bytes_out: self.bytes_out.load(Relaxed),

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use meetpoint_proto::directory::Update;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep_until;
-use web_time::Instant;
 
 use super::client::{Client, unix_ms};
 use super::error::DirectoryError;
 use super::journal::Journal;
 use super::queue::{BatchOutcome, Input, Now, Output, Queue};
+use crate::clock;
 
 /// A message of the application.
 #[derive(Debug)]
@@ -118,7 +118,7 @@ impl Worker {
 }
 
 fn now() -> Now {
-    Now { at: Instant::now(), unix_ms: unix_ms() }
+    Now { at: clock::now(), unix_ms: unix_ms() }
 }
 
 async fn answered(sending: &mut Option<Sending>) -> BatchOutcome {

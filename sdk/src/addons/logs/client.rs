@@ -15,15 +15,16 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use web_time::{Duration, Instant};
+use web_time::Duration;
 
 use super::ended::Ended;
 use super::error::{LogError, unexpected};
 use super::requests::{Now, RequestResult, Requests};
 use super::socket::{Opener, Receiver, Sender};
 use crate::api::shared::Shared;
-use crate::clock::unix_ms;
+use crate::clock;
 use crate::tasks::Tasks;
+use clock::unix_ms;
 
 /// The bytes of the enqueued changes that await their answers. Each counts at least its share, which limits their number too.
 const MAX_OPEN_BYTES: usize = 32 << 20;
@@ -58,7 +59,7 @@ impl fmt::Debug for Client {
 }
 
 fn now() -> Now {
-    Now { instant: Instant::now(), unix_ms: unix_ms() }
+    Now { instant: clock::now(), unix_ms: unix_ms() }
 }
 
 impl Client {
@@ -189,13 +190,13 @@ impl Worker {
             while !self.requests().needs_session() {
                 self.0.0.wake.notified().await;
             }
-            let began = Instant::now();
+            let began = clock::now();
             // Boxed, because most nodes never get here.
             let ended = Box::pin(self.session(&mut opener, &silent)).await;
             tracing::debug!(%ended, "log session closed");
             self.requests().session_ended(ended.to_string());
             let longest = self.requests().ping_interval();
-            delay = if began.elapsed() > longest { FIRST_RETRY_DELAY } else { longest.min(2 * delay) };
+            delay = if clock::since(began) > longest { FIRST_RETRY_DELAY } else { longest.min(2 * delay) };
             if matches!(ended, Ended::Unsupported) {
                 self.requests().unsupported();
                 self.pause(&mut opener, UNSUPPORTED_RETRY_DELAY).await;

@@ -339,7 +339,7 @@ mod tests {
 
     #[test]
     fn change_is_unknown_only_if_a_session_may_have_made_it() {
-        let (start, mut requests) = (Instant::now(), Requests::new(7));
+        let (start, mut requests) = (crate::clock::now(), Requests::new(7));
         let (_, mut lost) = requests.add(after(start, 0, 0), change(), None);
         assert_eq!(sent(&mut requests), [1]);
         requests.session_ended("reset".to_owned());
@@ -360,7 +360,7 @@ mod tests {
 
     #[test]
     fn no_more_changes_are_sent_than_the_server_remembers() {
-        let (start, mut requests) = (Instant::now(), Requests::new(7));
+        let (start, mut requests) = (crate::clock::now(), Requests::new(7));
         (0..MAX_OPEN_CHANGES + 2).for_each(|_| drop(requests.add(after(start, 0, 0), change(), None)));
         assert_eq!(sent(&mut requests).len(), MAX_OPEN_CHANGES);
         assert!(requests.handle_response(Response { id: 1, result: Ok(Reply::Done) }));
@@ -370,7 +370,7 @@ mod tests {
     /// The server has forgotten the writer by then, and would make the change a second time.
     #[test]
     fn change_is_not_repeated_after_the_machine_has_slept() {
-        let (start, mut requests) = (Instant::now(), Requests::new(7));
+        let (start, mut requests) = (crate::clock::now(), Requests::new(7));
         let (_, mut answer) = requests.add(after(start, 0, 0), change(), None);
         sent(&mut requests);
         requests.session_ended("reset".to_owned());

@@ -37,6 +37,7 @@ use web_time::Instant;
 use super::{RoomEvent, RoomMember};
 use crate::api::dialer::Dialer;
 use crate::api::peer_ref::PeerRef;
+use crate::clock;
 pub use channel::Channel;
 pub use error::{MessageError, Missed, MissedReason};
 use mailbox::Mailbox;
@@ -78,11 +79,11 @@ pub(super) struct Messenger {
 
 impl Messenger {
     pub(super) fn start(dialer: &Dialer, room: &str) -> Arc<Self> {
-        let stay_id = getrandom::u64().unwrap_or_else(|_| crate::clock::unix_ms() << 20);
+        let stay_id = getrandom::u64().unwrap_or_else(|_| clock::unix_ms() << 20);
         let messenger = Arc::new(Self {
             room: room.to_owned(),
             stay_id,
-            entered_at: Instant::now(),
+            entered_at: clock::now(),
             dialer: dialer.clone(),
             members: Mutex::default(),
             mailboxes: Mutex::default(),
@@ -129,12 +130,12 @@ impl Messenger {
 
                 let mut departures = self.early_departures.lock();
                 departures.truncate(MAX_ABSENT_RECIPIENTS - 1);
-                departures.push_front((Instant::now(), Arc::new(member)));
+                departures.push_front((clock::now(), Arc::new(member)));
             }
             RoomEvent::Left(RoomMember { id, .. }) => {
                 self.members.lock().remove(&id);
                 let cannot_return =
-                    recipients.get(&id).is_some_and(|recipient| !recipient.set_absent(Instant::now()));
+                    recipients.get(&id).is_some_and(|recipient| !recipient.set_absent(clock::now()));
 
                 let dropped = if cannot_return { Some(id) } else { excess_absent(&recipients) };
                 if let Some(recipient) = dropped.and_then(|id| recipients.remove(&id)) {
@@ -177,7 +178,7 @@ impl Messenger {
                 recipients.insert(member.id, sending::start(self, member));
             }
             for (left_at, member) in self.early_departures.lock().drain(..) {
-                if left_at.elapsed() < queue::DELIVERY_TIMEOUT {
+                if clock::since(left_at) < queue::DELIVERY_TIMEOUT {
                     recipients
                         .get_or_insert_with(member.id, || sending::start(self, &member))
                         .set_absent(left_at);

@@ -64,6 +64,10 @@ impl Serving {
         }
     }
 
+    pub(crate) fn has_guest(&self, peer: &NodeId) -> bool {
+        self.lines.contains_key(peer)
+    }
+
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.introducer.as_ref()?.poll_timeout()
     }

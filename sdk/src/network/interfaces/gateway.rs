@@ -26,8 +26,8 @@ pub(super) fn find(source: impl FnOnce() -> Option<IpAddr>) -> Option<Gateway> {
 
     let source = source()?;
     let mut last = LAST.lock();
-    last.take_if(|(known, at, _)| *known != source || at.elapsed() > MAX_AGE);
-    last.get_or_insert_with(|| (source, Instant::now(), ask_system(source))).2.clone()
+    last.take_if(|(known, at, _)| *known != source || crate::clock::since(*at) > MAX_AGE);
+    last.get_or_insert_with(|| (source, crate::clock::now(), ask_system(source))).2.clone()
 }
 
 /// The router of the adapter that has the `source` address.

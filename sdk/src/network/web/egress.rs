@@ -57,10 +57,6 @@ impl Egress {
         Ok(())
     }
 
-    pub(crate) fn send_to(&self, socket: &SockRef<'_>, _: SocketAddr, _: &[u8]) -> io::Result<()> {
-        match **socket {}
-    }
-
     pub(crate) fn send_with_ttl(
         &self,
         socket: &SockRef<'_>,

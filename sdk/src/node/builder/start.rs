@@ -12,13 +12,13 @@ use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{ClusterName, ClusterNetwork, Code, JoinToken, NodeName};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use web_time::Instant as AgentInstant;
 
 use super::Builder;
 use crate::api::context::NodeContext;
 use crate::api::dialer::Dialer;
 use crate::api::lifetime::Connections;
 use crate::api::shared::Shared;
+use crate::clock;
 use crate::driver::{Application, Driver, Parts, Stage};
 use crate::key::NodeKey;
 use crate::network::egress::Egress;
@@ -312,7 +312,11 @@ impl Builder {
 /// Starts the background thread from a task, so that it inherits the settings of the runtime's
 /// threads.
 async fn start_background_thread() -> Result<Arc<Runtimes>, StartError> {
-    let started = tokio::spawn(async { Runtimes::current() }).await.unwrap_or_else(|error| Err(error.into()));
+    let starting = async { Runtimes::current() };
+    #[cfg(feature = "simulation")]
+    let starting = crate::simulation::inherit_host(starting);
+
+    let started = tokio::spawn(starting).await.unwrap_or_else(|error| Err(error.into()));
     started.map_err(|error| StartError::Io(format!("failed to start the background thread: {error}")))
 }
 
@@ -351,7 +355,7 @@ fn new_agent(
     let fixed_port = Some(bind_addr.port()).filter(|port| *port != 0);
 
     let mut agent = Agent::with_servers(config, ranks, seed).with_fixed_port(fixed_port);
-    agent.set_trust(AgentInstant::now(), crate::clock::unix_ms(), anchors);
+    agent.set_trust(clock::now(), clock::unix_ms(), anchors);
     Ok(agent)
 }
 

@@ -10,7 +10,6 @@ use quinn::{ClientConfig, ServerConfig, TransportConfig};
 use super::PathController;
 use super::simulation::Simulation;
 use crate::key::NodeKey;
-use crate::quic::allowlist::PeerAllowlist;
 use crate::quic::{PathProfile, PostQuantum, QuicLimits, StreamLimits, raw_key, transport_config};
 
 const DURATION: Duration = Duration::from_secs(15);
@@ -40,17 +39,14 @@ fn cubic() -> TransportConfig {
 fn start_download(simulation: &mut Simulation, transport: TransportConfig) {
     let key = NodeKey::from_secret(&[1; 32]);
     let identity = raw_key::certified_key(&key).unwrap();
-    let allowlist = Arc::<PeerAllowlist>::default();
-    assert!(allowlist.admit(key.id()));
 
     let client = QuicClientConfig::try_from(
         raw_key::client_config(&identity, key.id(), PostQuantum::default()).unwrap(),
     )
     .unwrap();
-    let server = QuicServerConfig::try_from(
-        raw_key::server_config(&identity, allowlist, PostQuantum::default()).unwrap(),
-    )
-    .unwrap();
+    let server =
+        QuicServerConfig::try_from(raw_key::server_config(&identity, PostQuantum::default()).unwrap())
+            .unwrap();
     let mut client = ClientConfig::new(Arc::new(client));
     let mut server = ServerConfig::with_crypto(Arc::new(server));
     let transport = Arc::new(transport);

@@ -38,7 +38,7 @@ mod tests {
 
     #[test]
     fn only_lasting_loss_is_heavy() {
-        let start = Instant::now();
+        let start = crate::clock::now();
         let mut meter = LossMeter { since: Some(start), ..LossMeter::default() };
         let mut heavy_at = Vec::new();
         for (second, percent) in (1..).zip([100, 90, 0, 25, 25, 25, 50, 50, 50, 50]) {

@@ -12,6 +12,8 @@ use quinn_proto::{
 };
 use web_time::{Duration, Instant};
 
+use crate::clock;
+
 /// The Ethernet, IPv4 and UDP headers of a packet.
 const HEADERS_LEN: usize = 42;
 /// The resolution of Tokio's timers.
@@ -100,7 +102,7 @@ pub(super) struct Simulation {
 
 impl Simulation {
     pub(super) fn new(line: Line, seed: usize) -> Self {
-        let now = Instant::now();
+        let now = clock::now();
         Self {
             now,
             next_tick: now,

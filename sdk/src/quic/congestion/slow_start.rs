@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn a_queue_pauses_slow_start_for_a_while() {
-        let start = Instant::now();
+        let start = crate::clock::now();
         let mut slow_start = SlowStart::default();
         for (second, rtt_ms, is_paused) in
             [(0, 40, false), (1, 85, false), (2, 95, true), (9, 95, true), (10, 95, false)]

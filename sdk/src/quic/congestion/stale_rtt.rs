@@ -91,7 +91,7 @@ mod tests {
 
     /// Like [`factors`], given the times at which each packet is sent and acknowledged.
     fn factors_of_packets(times_ms: impl IntoIterator<Item = (u64, u64)>) -> Vec<u64> {
-        let start = Instant::now();
+        let start = crate::clock::now();
         let mut stale = StaleRtt::default();
         let mut estimate = Duration::from_millis(20);
 

@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use meetpoint_proto::NodeId;
+use web_time::Instant;
 
 use super::*;
 
@@ -130,7 +131,7 @@ impl Hub {
     fn new(seed: u64, limits: ReceiveLimits) -> Self {
         println!("seed {seed}");
         let budget = Arc::new(Budget::new(limits, Arc::default()));
-        Self { limits, budget, clients: Vec::new(), closed: 0, random: Random(seed), now: Instant::now() }
+        Self { limits, budget, clients: Vec::new(), closed: 0, random: Random(seed), now: clock::now() }
     }
 
     fn connect(&mut self) -> &mut Client {
@@ -349,7 +350,7 @@ fn a_stream_without_credit_for_its_first_byte_does_not_hang() {
 
 #[test]
 fn data_beyond_the_credit_is_rejected() {
-    let mut receiver = Receiver::new(Instant::now(), STREAM_WINDOW);
+    let mut receiver = Receiver::new(clock::now(), STREAM_WINDOW);
     let mut send = |id, end| receiver.on_packet([Frame::Data { id, end, is_final: false }].into_iter());
 
     assert!(send(0, INITIAL_WINDOW));

@@ -53,7 +53,7 @@ async fn peer_that_was_not_introduced_is_refused() {
     // Not admitted at all: refused before any handshake.
     check_refused(1, &[], true).await;
     check_refused(1, &[3], true).await;
-    // On the path of an admitted peer, with a key that is not: refused by TLS.
+    // On the path of an admitted peer, with a key that is not: refused after TLS.
     check_refused(3, &[3], false).await;
     // On the path of an admitted peer, with another admitted key: refused after TLS.
     check_refused(3, &[1, 3], false).await;

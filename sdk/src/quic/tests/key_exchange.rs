@@ -46,12 +46,12 @@ async fn every_combination_needs_only_the_first_flight() {
         a.path(b.id, b.addr());
         assert!(b.allowlist.admit(a.id));
         b.mux.paths().accept_from(&a.id, meetpoint_agent::CandidatePair::main(a.addr())).unwrap();
-        assert!(b.mux.begin_head_start(Instant::now(), &a.id, route, Evidence::Check));
+        assert!(b.mux.begin_head_start(clock::now(), &a.id, route, Evidence::Check));
 
         // The deadline for the early delivery only starts once the ClientHello is waiting.
         let deliver = async {
             wait_until("the ClientHello has arrived", || b.mux.stats().unverified >= 1).await;
-            b.mux.accept_client_hello(Instant::now(), &a.id, route);
+            b.mux.accept_client_hello(clock::now(), &a.id, route);
             b.acceptor.accept().await
         };
         tokio::select! {
@@ -68,7 +68,7 @@ async fn an_older_peer_gets_a_short_client_hello_unless_the_hybrid_group_is_requ
         let peer = NodeKey::from_secret(&[2; 32]).id();
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let remote = socket.local_addr().unwrap();
-        assert!(a.mux.begin_head_start(Instant::now(), &peer, Route::Direct(remote), Evidence::Check));
+        assert!(a.mux.begin_head_start(clock::now(), &peer, Route::Direct(remote), Evidence::Check));
 
         let protocol = DEFAULT_PROTOCOL.as_bytes();
         let _early = a.quic.start_early(peer, MAX_INITIAL_RTT, protocol, needs_one_packet).unwrap();

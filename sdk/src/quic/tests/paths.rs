@@ -148,9 +148,9 @@ async fn a_transfer_goes_on_at_once_over_a_new_path() {
 
     a.path(b.id, b.addr());
     b.path(a.id, a.addr());
-    let back = Instant::now();
+    let back = clock::now();
     recv.read(&mut part).await.unwrap();
-    assert!(back.elapsed() < Duration::from_millis(2_500), "{:?}", back.elapsed());
+    assert!(clock::since(back) < Duration::from_millis(2_500), "{:?}", clock::since(back));
     sending.abort();
 }
 
@@ -316,7 +316,7 @@ async fn first_packet_waits_for_the_verification_of_its_source() {
     assert!(a.allowlist.admit(b.id) && b.allowlist.admit(a.id));
     a.path(b.id, b.addr());
     let peer = b.id;
-    let began = Instant::now();
+    let began = clock::now();
     let verified = async {
         wait_until("the first packet arrives", || b.stats().unverified > 0).await;
         // No repetition reaches the peer.
@@ -341,9 +341,9 @@ async fn a_head_start_only_sends_a_few_initial_packets() {
     let peer = NodeKey::from_secret(&[2; 32]).id();
     let unverified = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let remote = unverified.local_addr().unwrap();
-    assert!(a.mux.begin_head_start(Instant::now(), &peer, Route::Direct(remote), Evidence::Check));
+    assert!(a.mux.begin_head_start(clock::now(), &peer, Route::Direct(remote), Evidence::Check));
     assert!(
-        !a.mux.begin_head_start(Instant::now(), &peer, Route::Direct(remote), Evidence::Check),
+        !a.mux.begin_head_start(clock::now(), &peer, Route::Direct(remote), Evidence::Check),
         "the limit cannot be renewed"
     );
 
@@ -368,7 +368,7 @@ async fn a_lost_head_start_is_repeated_on_the_verified_path() {
     let unverified = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let protocol = DEFAULT_PROTOCOL.as_bytes();
     assert!(a.mux.begin_head_start(
-        Instant::now(),
+        clock::now(),
         &b.id,
         Route::Direct(unverified.local_addr().unwrap()),
         Evidence::Check
@@ -400,7 +400,7 @@ async fn a_head_start_on_the_wrong_candidate_moves_once_to_the_source_of_a_check
     let route = |socket: &UdpSocket| Route::Direct(socket.local_addr().unwrap());
     let mut buffer = [0; 2048];
 
-    assert!(a.mux.begin_head_start(Instant::now(), &peer, route(&guessed), Evidence::Candidate));
+    assert!(a.mux.begin_head_start(clock::now(), &peer, route(&guessed), Evidence::Candidate));
     let _early = a.quic.start_early(peer, MAX_INITIAL_RTT, DEFAULT_PROTOCOL.as_bytes(), false).unwrap();
     let len = guessed.recv(&mut buffer).await.unwrap();
     let first = buffer[..len].to_vec();
@@ -422,15 +422,15 @@ async fn an_early_response_does_not_complete_the_handshake_at_the_accepting_side
     a.path(b.id, b.addr());
     assert!(b.allowlist.admit(a.id));
     b.mux.paths().accept_from(&a.id, CandidatePair::main(a.addr())).unwrap();
-    assert!(b.mux.begin_head_start(Instant::now(), &a.id, route, Evidence::Check));
-    b.mux.accept_client_hello(Instant::now(), &a.id, route);
+    assert!(b.mux.begin_head_start(clock::now(), &a.id, route, Evidence::Check));
+    b.mux.accept_client_hello(clock::now(), &a.id, route);
 
     let connecting = async {
         let connection = a.quic.connect_by_default(&b.id, MAX_INITIAL_RTT).await.unwrap();
         wait_until("the last flight has arrived", || b.mux.stats().unverified >= 3).await;
 
         // A further check must not deliver that flight.
-        b.mux.accept_client_hello(Instant::now(), &a.id, route);
+        b.mux.accept_client_hello(clock::now(), &a.id, route);
         sleep(Duration::from_millis(100)).await;
         connection
     };
@@ -441,7 +441,7 @@ async fn an_early_response_does_not_complete_the_handshake_at_the_accepting_side
 
     b.path(a.id, a.addr());
     b.mux.end_head_start(&a.id);
-    b.mux.release_early_packets(Instant::now());
+    b.mux.release_early_packets(clock::now());
     let (peer, _accepted) = timeout(STEP_TIMEOUT, b.acceptor.accept()).await.unwrap().unwrap();
     assert_eq!(peer, a.id);
 }

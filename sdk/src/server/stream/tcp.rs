@@ -32,6 +32,11 @@ pub(super) async fn connect(
     stays_local: bool,
     deadline: Instant,
 ) -> Result<Connected, OpenError> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = crate::simulation::current_host() {
+        return connect_simulated(&*host, server, deadline).await;
+    }
+
     let failed = |error| open_error(server, error);
     let remaining = || deadline.saturating_duration_since(Instant::now());
     let dial = egress.dial(&server.host, server.port);
@@ -63,6 +68,24 @@ pub(super) async fn connect(
         local.set_ip(source);
     }
     Ok(Connected { tcp: stream, local, remote })
+}
+
+#[cfg(feature = "simulation")]
+async fn connect_simulated(
+    host: &dyn crate::simulation::Host,
+    server: &ServerUrl,
+    deadline: Instant,
+) -> Result<Connected, OpenError> {
+    let Ok(ip) = server.host.parse() else {
+        return Err(open_error(server, DialError::Resolve(std::io::ErrorKind::NotFound.into())));
+    };
+
+    let remote = SocketAddr::new(ip, server.port);
+    match timeout_at(deadline, host.connect(remote)).await {
+        Ok(Ok((tcp, local))) => Ok(Connected { tcp, local, remote }),
+        Ok(Err(source)) => Err(OpenError::Connect { server: server.clone(), source }),
+        Err(_) => Err(OpenError::TimedOut { server: server.clone(), stage: OpenStage::Connect }),
+    }
 }
 
 /// Resolves a server that is reached through a proxy, because the node still tries UDP to it.

@@ -29,7 +29,7 @@ fn fast(now: Instant) -> Batch {
 #[test]
 fn only_a_task_that_sends_a_batch_each_millisecond_is_fast() {
     for (interval_us, is_fast) in [(150, true), (220, false)] {
-        let (mut rate, start) = (RateMeter::default(), Instant::now());
+        let (mut rate, start) = (RateMeter::default(), clock::now());
         let at = |number: u32| start + Duration::from_micros(interval_us) * number;
         let verdicts: Vec<bool> = (0..1_000).map(|number| rate.count(at(number), 12_000)).collect();
         assert!(!verdicts[0] && verdicts[200..].iter().all(|verdict| *verdict == is_fast), "{interval_us}");
@@ -39,7 +39,7 @@ fn only_a_task_that_sends_a_batch_each_millisecond_is_fast() {
 
 #[test]
 fn full_transmits_are_joined_and_others_leave_at_once() {
-    let now = Instant::now();
+    let now = clock::now();
     let (mut batch, sent) = (fast(now), RefCell::new(Vec::new()));
     let send = |transmit: &Transmit<'_>| {
         sent.borrow_mut().push(transmit.contents.len());
@@ -58,7 +58,7 @@ fn the_wire_has_the_same_datagrams_in_the_same_order() {
     for seed in 0..50 {
         let mut rng = ChaCha20Rng::seed_from_u64(seed);
         let mut below = |end: usize| rng.next_u32() as usize % end;
-        let now = Instant::now();
+        let now = clock::now();
         let (mut batch, mut expected, wire) = (fast(now), Vec::new(), RefCell::new(Vec::new()));
         let (max_segments, is_blocked) = ([16, 64][below(2)], Cell::new(false));
         let send = |transmit: &Transmit<'_>| {

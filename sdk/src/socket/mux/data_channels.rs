@@ -13,9 +13,9 @@ use meetpoint_agent::data_channel::{DataChannelEvent, DataChannelId};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::stun::is_stun;
 use tokio::sync::mpsc;
-use web_time::Instant;
 
 use super::{Mux, count};
+use crate::clock;
 use crate::socket::demux::StunDatagram;
 use crate::socket::jumbo::BASE_PACKET_LEN;
 use crate::socket::paths::{Sources, SyntheticAddr};
@@ -68,7 +68,7 @@ impl Link {
                 socket: Socket::DataChannel(self.id),
                 source: sender.socket_addr(),
                 bytes: message.into(),
-                received: Instant::now(),
+                received: clock::now(),
             });
         } else if sources.is_data_channel_verified(self.id, sender) {
             count(&mux.counters.quic, 1);

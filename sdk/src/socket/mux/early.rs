@@ -19,6 +19,7 @@ use quinn::udp::RecvMeta;
 use web_time::{Duration, Instant};
 
 use super::Mux;
+use crate::clock;
 use crate::socket::jumbo::BASE_PACKET_LEN;
 use crate::socket::paths::{Route, Sources, SyntheticAddr};
 
@@ -114,7 +115,7 @@ impl Mux {
             return;
         }
 
-        let now = Instant::now();
+        let now = clock::now();
         let State { held, expected } = &mut *self.early.0.lock();
         if let Some(sender) =
             expected.iter_mut().find_map(|one| one.admit(now, origin, packet).then_some(one.sender))

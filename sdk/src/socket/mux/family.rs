@@ -18,6 +18,7 @@ use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
 use super::replace::Fault;
+use crate::network::datagram_socket::DatagramSocket;
 
 /// Kernel buffers asked for, in bytes: 10 ms at 1.6 Gbit/s. The system may grant less.
 const SOCKET_BUFFER_LEN: usize = 2 << 20;
@@ -35,7 +36,7 @@ pub(crate) struct BindError {
 /// One address family's socket.
 pub(super) struct Family {
     /// `None` once it is closed, and while it is being replaced.
-    socket: RwLock<Option<Arc<UdpSocket>>>,
+    socket: RwLock<Option<Arc<DatagramSocket>>>,
     /// `None` for a plain socket.
     state: Option<UdpSocketState>,
     local: Mutex<SocketAddr>,
@@ -52,6 +53,11 @@ impl Family {
     }
 
     fn try_bind(addr: SocketAddr) -> io::Result<Self> {
+        #[cfg(feature = "simulation")]
+        if let Some(host) = crate::simulation::current_host() {
+            return Self::new(DatagramSocket::Simulated(host.bind(addr)?), None, addr);
+        }
+
         let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP))?;
         if addr.is_ipv6() {
             socket.set_only_v6(true)?;
@@ -67,13 +73,15 @@ impl Family {
                 |error| tracing::debug!(%error, %addr, "UDP offloads are unavailable on this socket"),
             )
             .ok();
-        let io = UdpSocket::from_std(socket.into())?;
-        let local = io.local_addr()?;
+        Self::new(DatagramSocket::System(UdpSocket::from_std(socket.into())?), state, addr)
+    }
+
+    fn new(socket: DatagramSocket, state: Option<UdpSocketState>, requested: SocketAddr) -> io::Result<Self> {
         Ok(Self {
-            socket: RwLock::new(Some(Arc::new(io))),
+            local: Mutex::new(socket.local_addr()?),
+            socket: RwLock::new(Some(Arc::new(socket))),
             state,
-            local: Mutex::new(local),
-            requested: addr,
+            requested,
             fault: Mutex::new(None),
             read_failures: AtomicUsize::new(0),
         })
@@ -84,16 +92,18 @@ impl Family {
     }
 
     /// The socket, for the time of one call.
-    pub(super) fn socket(&self) -> io::Result<Arc<UdpSocket>> {
+    pub(super) fn socket(&self) -> io::Result<Arc<DatagramSocket>> {
         self.socket.read().clone().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
     /// Replaces the socket with a duplicate that is registered with the caller's runtime.
     pub(super) fn move_to_current_runtime(&self) -> io::Result<()> {
-        if let Some(socket) = &mut *self.socket.write() {
-            let duplicate = SockRef::from(&**socket).try_clone()?;
+        if let Some(socket) = &mut *self.socket.write()
+            && let Some(system) = socket.as_system()
+        {
+            let duplicate = SockRef::from(system).try_clone()?;
             duplicate.set_nonblocking(true)?;
-            *socket = Arc::new(UdpSocket::from_std(duplicate.into())?);
+            *socket = Arc::new(DatagramSocket::System(UdpSocket::from_std(duplicate.into())?));
         }
         Ok(())
     }
@@ -144,17 +154,25 @@ impl Family {
     pub(super) fn invalidate(&self) {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         socket.set_nonblocking(true).unwrap();
-        *self.socket.write() = Some(Arc::new(UdpSocket::from_std(socket.into()).unwrap()));
+        *self.socket.write() =
+            Some(Arc::new(DatagramSocket::System(UdpSocket::from_std(socket.into()).unwrap())));
     }
 
     /// Sends without waiting. The caller has asked the gate.
     pub(super) fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        let socket = self.socket()?;
-        let Some(state) = &self.state else {
-            // QUIC makes no batches, because `max_transmit_segments` is 1.
-            return socket.try_send_to(transmit.contents, transmit.destination).map(drop);
-        };
-        socket.try_io(Interest::WRITABLE, || state.try_send((&*socket).into(), transmit))
+        // Without a state, QUIC makes no batches, because `max_transmit_segments` is 1.
+        match (&*self.socket()?, &self.state) {
+            (DatagramSocket::System(socket), Some(state)) => {
+                socket.try_io(Interest::WRITABLE, || state.try_send(socket.into(), transmit))
+            }
+            (DatagramSocket::System(socket), None) => {
+                socket.try_send_to(transmit.contents, transmit.destination).map(drop)
+            }
+            #[cfg(feature = "simulation")]
+            (DatagramSocket::Simulated(socket), _) => {
+                socket.send_to(transmit.contents, transmit.destination, None)
+            }
+        }
     }
 
     /// Receives without waiting, and returns the number of buffers that were filled.
@@ -164,11 +182,16 @@ impl Family {
         metas: &mut [RecvMeta],
     ) -> io::Result<usize> {
         let socket = self.socket()?;
-        if let Some(state) = &self.state {
-            return socket.try_io(Interest::READABLE, || state.recv((&*socket).into(), buffers, metas));
+        if let (Some(socket), Some(state)) = (socket.as_system(), &self.state) {
+            return socket.try_io(Interest::READABLE, || state.recv(socket.into(), buffers, metas));
         }
+
         let (Some(buffer), Some(meta)) = (buffers.first_mut(), metas.first_mut()) else { return Ok(0) };
-        let (len, addr) = socket.try_recv_from(buffer)?;
+        let (len, addr) = match &*socket {
+            DatagramSocket::System(socket) => socket.try_recv_from(buffer)?,
+            #[cfg(feature = "simulation")]
+            DatagramSocket::Simulated(socket) => socket.try_recv_from(buffer)?,
+        };
         *meta = RecvMeta { addr, len, stride: len, ..RecvMeta::default() };
         Ok(1)
     }
@@ -195,5 +218,10 @@ impl fmt::Debug for Family {
 /// False if the kernel has no IPv6. A machine without an IPv6 network has the socket all the same: sending fails until there is
 /// one.
 pub(super) fn host_has_ipv6() -> bool {
+    #[cfg(feature = "simulation")]
+    if crate::simulation::current_host().is_some() {
+        return false;
+    }
+
     Socket::new(Domain::IPV6, Type::DGRAM, Some(Protocol::UDP)).is_ok()
 }

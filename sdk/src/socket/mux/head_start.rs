@@ -19,6 +19,7 @@ use web_time::{Duration, Instant};
 
 use super::Mux;
 use super::early::is_initial;
+use crate::clock;
 use crate::socket::jumbo::BASE_PACKET_LEN;
 use crate::socket::paths::{Route, SyntheticAddr};
 
@@ -77,7 +78,7 @@ impl Mux {
     /// Repeats a head start that only had a candidate, on the route of the peer's first check.
     pub(crate) fn confirm_head_start(&self, peer: &NodeId, route: Route) {
         let packets = match self.head_starts.0.lock().get_mut(&SyntheticAddr::of(peer)) {
-            Some(start) if start.evidence == Evidence::Candidate && start.since.elapsed() < MAX_AGE => {
+            Some(start) if start.evidence == Evidence::Candidate && clock::since(start.since) < MAX_AGE => {
                 start.route = route;
                 start.evidence = Evidence::Check;
                 start.packets.clone()
@@ -140,6 +141,6 @@ impl HeadStart {
         let is_handshake = is_initial(packet) || !self.packets.is_empty();
         let fits = self.packets.len() < MAX_PACKETS && packet.len() <= BASE_PACKET_LEN.into();
 
-        is_handshake && fits && self.since.elapsed() < MAX_AGE
+        is_handshake && fits && clock::since(self.since) < MAX_AGE
     }
 }

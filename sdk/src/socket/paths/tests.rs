@@ -83,6 +83,24 @@ async fn another_process_is_a_restart() {
 }
 
 #[test]
+fn a_route_that_changes_and_changes_back_is_noticed() {
+    let paths = PathTable::default();
+    let peer = node(1);
+    let select = |port| paths.set(&peer, CandidatePair::main(remote(port))).unwrap();
+    select(1);
+
+    let route = paths.route_to(&peer);
+    let mut changed = pin!(paths.wait_for_change_or_recovery(&peer, route));
+    assert_eq!(changed.as_mut().now_or_never(), None);
+    select(1);
+    assert_eq!(changed.as_mut().now_or_never(), None);
+
+    select(2);
+    select(1);
+    assert_eq!(changed.now_or_never(), Some(route));
+}
+
+#[test]
 fn receive_only_pair_is_not_used_for_sending() {
     let (paths, peer) = (PathTable::default(), node(1));
     paths.accept_from(&peer, CandidatePair::main(remote(1))).unwrap();

@@ -86,6 +86,18 @@ impl PathTable {
         self.route_to(peer)
     }
 
+    /// Like [`PathTable::wait_for_route_change`], but also returns if the same route responds again
+    /// after a silence, or if it has changed and changed back.
+    pub(crate) async fn wait_for_change_or_recovery(
+        &self,
+        peer: &NodeId,
+        from: Option<Route>,
+    ) -> Option<Route> {
+        let recoveries = self.recoveries(peer);
+        self.wait_until(peer, || self.route_to(peer) != from || self.recoveries(peer) != recoveries).await;
+        self.route_to(peer)
+    }
+
     /// Waits until `condition` holds, reevaluating it whenever the entry of `peer` changes.
     async fn wait_until(&self, peer: &NodeId, mut condition: impl FnMut() -> bool) {
         let subscription = self.changed.subscribe(peer);

@@ -115,7 +115,9 @@ const CRATES: [(&str, &[&str]); 10] = [
     (
         "sdk/src",
         &[
-            "clock key limits tasks trace",
+            "simulation",
+            "clock",
+            "key limits tasks trace",
             "network",
             "server socket",
             "portmap quic sources",

@@ -24,7 +24,7 @@ struct Rig {
 
 impl Rig {
     fn new(policy: BatchPolicy) -> Self {
-        let now = Now { at: Instant::now(), unix_ms: 1_790_000_000_000 };
+        let now = Now { at: crate::clock::now(), unix_ms: 1_790_000_000_000 };
         Self { queue: Queue::new(policy, 7), now }
     }
 

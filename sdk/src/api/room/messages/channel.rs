@@ -12,6 +12,7 @@ use super::wire::{MAX_DATAGRAM_BYTES, MAX_MESSAGE_BYTES};
 use super::{Message, MessageError, Messenger, Missed, Payload, until};
 use crate::api::peer_ref::PeerRef;
 use crate::api::room::RoomMember;
+use crate::clock;
 
 /// How often a waiting call checks whether its recipients have stalled.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -214,7 +215,7 @@ impl Channel {
     async fn wait_until(&self, mut is_met: impl FnMut(Instant) -> bool) {
         loop {
             let settled = self.mailbox.settled.notified();
-            if is_met(Instant::now()) {
+            if is_met(clock::now()) {
                 return;
             }
             let _ = timeout(STALL_CHECK_INTERVAL, settled).await;

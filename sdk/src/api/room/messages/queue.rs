@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn a_member_that_enters_anew_only_gets_later_messages() {
-        let now = Instant::now();
+        let now = crate::clock::now();
         let mut queue = Queue::new(0, now);
         queue.push(now, "held".into()).unwrap();
         queue.on_return(now);
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn a_message_is_only_repeated_to_the_same_inbox() {
-        let now = Instant::now();
+        let now = crate::clock::now();
         let mut queue = Queue::new(0, now);
         queue.push(now, "in flight".into()).unwrap();
 
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn timeouts_count_from_the_last_progress() {
-        let start = Instant::now();
+        let start = crate::clock::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut queue = Queue::new(0, start);
         queue.push(at(1000), "slow".into()).unwrap();
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn empty_messages_count_toward_the_limit() {
-        let now = Instant::now();
+        let now = crate::clock::now();
         let mut queue = Queue::new(0, now);
         assert!((0..200_000).any(|_| queue.push(now, "".into()) == Err(MissedReason::QueueFull)));
     }

@@ -147,7 +147,7 @@ impl Receiving<'_> {
         let Self { messenger, connection } = *self;
         let admission = timeout(ADMISSION_TIMEOUT, async {
             until(&messenger.changed, || messenger.member(connection.peer())).await;
-            let stay = wire::Stay { id: messenger.stay_id, age: messenger.entered_at.elapsed() };
+            let stay = wire::Stay { id: messenger.stay_id, age: crate::clock::since(messenger.entered_at) };
             response.write_all(&stay.encode()).await
         });
         let Some(Ok(Ok(()))) = messenger.leaving.run_until_cancelled(admission).await else { return };

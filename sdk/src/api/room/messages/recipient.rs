@@ -18,6 +18,7 @@ use super::queue::{DELIVERY_TIMEOUT, Pace, Queue, STALL_TIMEOUT};
 use super::{Messenger, Missed, MissedReason, Payload, until, wire};
 use crate::api::connection::Connection;
 use crate::api::room::RoomMember;
+use crate::clock;
 
 #[derive(Debug)]
 pub(super) struct Recipient {
@@ -57,7 +58,7 @@ impl Recipient {
             datagrams: SortedMap::new(),
             connection: None,
             stay_id: None,
-            present_since: Instant::now(),
+            present_since: clock::now(),
             absent_since: None,
             first_absent_at: None,
             returns: 0,
@@ -87,7 +88,7 @@ impl Recipient {
         mailbox: &Arc<Mailbox>,
         data: &Payload,
     ) -> Result<(), Missed> {
-        let now = Instant::now();
+        let now = clock::now();
         self.used.notify_one();
 
         self.update(|state| {
@@ -125,9 +126,9 @@ impl Recipient {
             if state.absent_since.take().is_some() {
                 state.returns += 1;
                 state.failure = None;
-                state.present_since = Instant::now();
+                state.present_since = clock::now();
                 for (_, queue) in &mut state.queues {
-                    queue.on_return(Instant::now());
+                    queue.on_return(clock::now());
                 }
             }
         });
@@ -160,7 +161,7 @@ impl State {
     }
 
     pub(super) fn needs_connection(&self) -> bool {
-        let is_new = self.stay_id.is_none() && self.present_since.elapsed() < DELIVERY_TIMEOUT;
+        let is_new = self.stay_id.is_none() && clock::since(self.present_since) < DELIVERY_TIMEOUT;
         !self.is_absent() && (is_new || self.has_queued() || !self.datagrams.is_empty())
     }
 

@@ -11,7 +11,7 @@ use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::wire::ROOM_RETURN_TIMEOUT;
 use meetpoint_proto::{Code, NodeId};
 use quinn::{ConnectionError, RecvStream, SendStream};
-use web_time::{Duration, Instant};
+use web_time::Duration;
 
 use super::queue::STALL_TIMEOUT;
 use super::recipient::{Recipient, State};
@@ -22,6 +22,7 @@ use crate::api::connection::Connection;
 use crate::api::dialer::Wait;
 use crate::api::lifetime::is_node_end;
 use crate::api::room::RoomMember;
+use crate::clock;
 use crate::quic::close_reason::CloseReason;
 use crate::quic::datagrams::nudge;
 use crate::quic::{ConnectError as HandshakeError, ROOM_PROTOCOL};
@@ -78,18 +79,18 @@ impl Sending {
     async fn expire(&self) {
         loop {
             self.recipient.wait_for(|state| state.has_queued() || state.is_absent()).await;
-            let started = Instant::now();
+            let started = clock::now();
             sleep(EXPIRY_CHECK_INTERVAL).await;
 
             // If this process was suspended, the member has had no chance to respond.
-            if started.elapsed() > STALL_TIMEOUT {
+            if clock::since(started) > STALL_TIMEOUT {
                 for (_, queue) in &mut self.recipient.state.lock().queues {
-                    queue.restart_timeouts(Instant::now());
+                    queue.restart_timeouts(clock::now());
                 }
             }
 
             let is_leaving = self.messenger.leaving.is_cancelled();
-            if self.recipient.update(|state| state.expire(Instant::now(), is_leaving)) {
+            if self.recipient.update(|state| state.expire(clock::now(), is_leaving)) {
                 return;
             }
         }
@@ -185,8 +186,8 @@ impl Sending {
                     ) =>
                 {
                     let rejoined_at = self.messenger.dialer.shared.rejoined_at();
-                    if rejoined_at.is_none_or(|at| at.elapsed() > RECOVERY_TIME)
-                        && denied_since.get_or_insert_with(Instant::now).elapsed() >= MAX_RETRY_DELAY
+                    if rejoined_at.is_none_or(|at| clock::since(at) > RECOVERY_TIME)
+                        && clock::since(*denied_since.get_or_insert_with(clock::now)) >= MAX_RETRY_DELAY
                     {
                         return Err(MissedReason::AccessDenied);
                     }
@@ -208,7 +209,7 @@ impl Sending {
         send.write_all(self.messenger.room.as_bytes()).await?;
         send.finish()?;
 
-        let requested_at = Instant::now();
+        let requested_at = clock::now();
         let stay = timeout(STALL_TIMEOUT, wire::Stay::read(&mut recv))
             .await
             .map_err(|_| io::ErrorKind::TimedOut)??;
@@ -272,7 +273,7 @@ impl Sending {
 
         let inbox_id = loop {
             match Frame::read(&mut recv).await? {
-                Frame::NotOpen => self.recipient.state.lock().queue(index).on_not_open(Instant::now()),
+                Frame::NotOpen => self.recipient.state.lock().queue(index).on_not_open(clock::now()),
                 Frame::Ready { inbox_id } => break inbox_id,
                 _ => return Err(wire::malformed()),
             }
@@ -293,7 +294,7 @@ impl Sending {
         while let Frame::Ack(number) = Frame::read(recv).await? {
             self.recipient.update(|state| {
                 let (mailbox, queue) = &mut state.queues[index];
-                queue.on_ack(Instant::now(), number);
+                queue.on_ack(clock::now(), number);
                 mailbox.settled.notify_waiters();
             });
         }

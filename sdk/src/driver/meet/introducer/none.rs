@@ -29,6 +29,10 @@ impl Serving {
         std::future::pending().await
     }
 
+    pub(crate) const fn has_guest(&self, _: &NodeId) -> bool {
+        false
+    }
+
     pub(crate) const fn poll_timeout(&self) -> Option<Instant> {
         None
     }

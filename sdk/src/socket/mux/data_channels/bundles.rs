@@ -76,7 +76,7 @@ mod tests {
 
     /// Sends for a while at a constant rate, and returns the time at which the next batch is due.
     fn send_at_rate(bundler: &mut Bundler, mbit_per_s: u64) -> Instant {
-        let mut now = Instant::now();
+        let mut now = crate::clock::now();
         for _ in 0..2_000 {
             bundler.on_send(now, BATCH_LEN, PACKET_LEN);
             now += Duration::from_micros(8 * BATCH_LEN as u64 / mbit_per_s);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quinn::udp::{RecvMeta, Transmit};
 
 use super::replace::Fault;
-use crate::network::udp::UdpSocket;
+use crate::network::datagram_socket::DatagramSocket;
 
 /// The largest batch that quinn builds. Relay streams and data channels split batches again.
 const MAX_TRANSMIT_SEGMENTS: usize = 10;
@@ -27,7 +27,7 @@ impl Family {
         None
     }
 
-    pub(super) fn socket(&self) -> io::Result<Arc<UdpSocket>> {
+    pub(super) fn socket(&self) -> io::Result<Arc<DatagramSocket>> {
         Err(ErrorKind::Unsupported.into())
     }
 

@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 use web_time::{Duration, Instant};
 
 use super::super::Link;
+use crate::clock;
 use crate::socket::mux::{Mux, count};
 use crate::socket::paths::Sources;
 
@@ -41,7 +42,7 @@ impl Session {
         Self {
             link,
             setup,
-            openers_until: Instant::now() + OPENER_PERIOD,
+            openers_until: clock::now() + OPENER_PERIOD,
             state: Mutex::new(State { identity: Some(identity), channel: None }),
             changed: Notify::new(),
         }
@@ -88,7 +89,7 @@ impl Session {
         let mut state = self.state.lock();
         let Some(identity) = state.identity.take() else { return };
 
-        match Channel::new(Instant::now(), identity, page) {
+        match Channel::new(clock::now(), identity, page) {
             Ok(channel) => state.channel = Some(channel),
             Err(error) => tracing::debug!(peer = ?self.link.peer, %error, "the page stays relayed"),
         }
@@ -144,7 +145,7 @@ impl Session {
     ) -> Option<T> {
         let mut state = self.state.lock();
         let channel = state.channel.as_mut()?;
-        let now = Instant::now();
+        let now = clock::now();
         let deadline = channel.poll_timeout();
 
         let result = input(channel, now);

@@ -8,9 +8,10 @@ use meetpoint_proto::NodeId;
 use quinn::AsyncUdpSocket;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
-use web_time::{Duration, Instant};
+use web_time::Duration;
 
 use super::*;
+use crate::clock;
 use crate::socket::mux::BindAddrs;
 
 const PEER: NodeId = NodeId::from_bytes([1; 32]);
@@ -35,7 +36,7 @@ async fn run_page(page: &mut Page, socket: &UdpSocket, is_done: impl Fn(&Page) -
         }
 
         let len = socket.recv(&mut buffer).await.unwrap();
-        page.handle(Instant::now(), &buffer[..len]);
+        page.handle(clock::now(), &buffer[..len]);
     }
 }
 
@@ -57,8 +58,8 @@ async fn use_channel(mux: &Arc<Mux>, number: u8) {
 
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     socket.connect(mux.local_addrs().next().unwrap()).await.unwrap();
-    let mut page = Page::new(Instant::now(), identity, &node, true);
-    page.tick(Instant::now());
+    let mut page = Page::new(clock::now(), identity, &node, true);
+    page.tick(clock::now());
 
     tokio::join!(run_page(&mut page, &socket, |page| page.payloads.len() == 2), async {
         assert_eq!(events.recv().await, Some((PEER, id, DataChannelEvent::Opened)));
