@@ -1,6 +1,7 @@
 //! Delivers each arriving datagram or message to its state machine.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use meetpoint_agent::{Base, CandidatePair, Input, Socket};
 use meetpoint_broker::ConnId;
@@ -19,10 +20,13 @@ impl World {
         match arrival {
             Arrival::AtMiddlebox { site, from, to, payload } => {
                 let mut middleboxes = self.sites[site].middleboxes.iter_mut().rev();
-                if let Some(to) =
-                    middleboxes.try_fold(to, |to, middlebox| middlebox.inbound(self.now, from, to))
-                {
-                    self.at_host(site, from, to, &payload);
+                let inside = middleboxes.try_fold(to, |to, middlebox| middlebox.inbound(self.now, from, to));
+                let queued = self.sites[site].downlink.send_datagram(self.now, payload.len());
+
+                match inside.zip(queued) {
+                    Some((to, Duration::ZERO)) => self.at_host(site, from, to, &payload),
+                    Some((to, queued)) => self.push(queued, Arrival::AtHost { site, from, to, payload }),
+                    None => {}
                 }
             }
             Arrival::AtHost { site, from, to, payload } => self.at_host(site, from, to, &payload),
@@ -107,6 +111,10 @@ impl World {
     }
 
     pub(super) fn at_host(&mut self, site: usize, from: SocketAddr, to: SocketAddr, payload: &[u8]) {
+        if self.live.has_machine(site, to.ip()) {
+            return self.live.deliver(self.now, site, from, to, payload);
+        }
+
         let contained = self.enter_container(site, from, to);
         let mut nodes = self.nodes.iter().enumerate().filter(|(_, node)| !node.is_unplugged);
         let found = nodes.find_map(|(index, node)| {

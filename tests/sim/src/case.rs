@@ -11,7 +11,7 @@ use meetpoint_proto::{Code, Evidence, Filtering, Mapping, NetworkClass};
 use super::middlebox::{MiddleboxKind, Ports};
 use super::oracle::{self, Verdict};
 use super::world::{Conditions, ServerLocation, World};
-use meetpoint_test_support::rng::SeededRng;
+use meetpoint_lab::rng::SeededRng;
 
 /// All mappings, `None` standing for public addresses.
 pub const MAPPINGS: [Mapping; 4] = [

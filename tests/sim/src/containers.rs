@@ -1,7 +1,9 @@
 //! Nodes in containers, and a server that shares a NAT with its nodes.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
+use meetpoint_lab::rng::SeededRng;
 use meetpoint_proto::{Filtering, Mapping};
 
 use super::middlebox::{Middlebox, MiddleboxKind, Ports};
@@ -38,6 +40,45 @@ impl Container {
     pub(super) fn new(host: ContainerHost) -> Self {
         Self { host, nat: Middlebox::new(DOCKER_NAT, host.ip, 1024) }
     }
+
+    /// Passes an outgoing datagram through the host, and returns its source and time to live on the
+    /// site. Returns `None` if the datagram gets no further.
+    pub(super) fn outbound(
+        &mut self,
+        now: Duration,
+        rng: &mut SeededRng,
+        from: SocketAddr,
+        to: SocketAddr,
+        ttl: Option<u8>,
+    ) -> Option<(SocketAddr, Option<u8>)> {
+        if to.ip() == self.host.ip {
+            return Some((from, ttl));
+        }
+        if to.ip() == CONTAINER_IP || ttl == Some(1) {
+            return None;
+        }
+
+        let from = self.nat.outbound(now, rng, from, to)?;
+        Some((from, ttl.map(|ttl| ttl - 1)))
+    }
+
+    /// Returns the port in the container to which the host forwards a datagram.
+    pub(super) fn inbound(
+        &mut self,
+        now: Duration,
+        from: SocketAddr,
+        to: SocketAddr,
+        main_port: u16,
+    ) -> Option<u16> {
+        let is_from_host = from.ip() == self.host.ip && to.ip() == CONTAINER_IP;
+        let is_published = self.host.is_published && to == (self.host.ip, main_port).into();
+        if is_from_host || is_published {
+            return Some(to.port());
+        }
+
+        let inside = (to.ip() == self.host.ip).then(|| self.nat.inbound(now, from, to))??;
+        Some(inside.port())
+    }
 }
 
 impl World {
@@ -56,8 +97,7 @@ impl World {
         host.filter(|host| *host != to).unwrap_or(node.ip)
     }
 
-    /// Passes an outgoing datagram through its container's host, and returns its source and time to
-    /// live on the site. Returns `None` if the datagram gets no further.
+    /// Applies [`Container::outbound`] if the node runs in a container.
     pub(super) fn leave_container(
         &mut self,
         node: usize,
@@ -66,15 +106,7 @@ impl World {
         ttl: Option<u8>,
     ) -> Option<(SocketAddr, Option<u8>)> {
         let Some(container) = &mut self.nodes[node].container else { return Some((from, ttl)) };
-        if to.ip() == container.host.ip {
-            return Some((from, ttl));
-        }
-        if to.ip() == CONTAINER_IP || ttl == Some(1) {
-            return None;
-        }
-
-        let from = container.nat.outbound(self.now, &mut self.rng, from, to)?;
-        Some((from, ttl.map(|ttl| ttl - 1)))
+        container.outbound(self.now, &mut self.rng, from, to, ttl)
     }
 
     /// Returns the node in the container to which a host forwards a datagram, and its local port.
@@ -87,17 +119,7 @@ impl World {
         let mut on_site = self.nodes.iter_mut().enumerate().filter(|(_, node)| node.site == site);
 
         on_site.find_map(|(index, node)| {
-            let container = node.container.as_mut()?;
-            let is_from_host = from.ip() == container.host.ip && to.ip() == CONTAINER_IP;
-            let is_published =
-                container.host.is_published && to == (container.host.ip, node.main_port).into();
-            if is_from_host || is_published {
-                return Some((index, to.port()));
-            }
-
-            let inside =
-                (to.ip() == container.host.ip).then(|| container.nat.inbound(self.now, from, to))??;
-            Some((index, inside.port()))
+            Some((index, node.container.as_mut()?.inbound(self.now, from, to, node.main_port)?))
         })
     }
 

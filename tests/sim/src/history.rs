@@ -21,7 +21,7 @@ use meetpoint_proto::{
 use super::case::FILTERS;
 use super::middlebox::{MiddleboxKind, Ports};
 use super::world::{Claims, Conditions, ServerLocation, World};
-use meetpoint_test_support::rng::SeededRng;
+use meetpoint_lab::rng::SeededRng;
 
 const SERVER_ON_LAN: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
 /// Sites by their numbers: the server's LAN, a home, and public hosts behind a firewall.

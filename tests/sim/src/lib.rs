@@ -6,7 +6,13 @@
 //! gives the same run, so a failure is replayed by its seed.
 //!
 //! An [`oracle`] of a few lines decides whether two nodes *can* meet. It knows the two NATs and nothing of our code.
-#![allow(missing_docs, reason = "this crate is only used by our tests")]
+//!
+//! The same world also carries whole nodes of the SDK, with their QUIC connections. See [`live`].
+//!
+//! This crate is used by Meetpoint's tests and by `meetpoint demo`. It has no public API, and may
+//! change in any release.
+#![doc(hidden)]
+#![allow(missing_docs, reason = "this crate has no public API")]
 
 mod arrivals;
 pub mod case;
@@ -14,10 +20,13 @@ pub mod containers;
 mod detours;
 pub mod history;
 pub mod introducers;
+pub mod line;
+pub mod live;
 pub mod middlebox;
 pub mod nats;
 mod node;
 pub mod oracle;
+mod passes;
 mod pauses;
 mod relays;
 pub mod reported;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use meetpoint_proto::{Filtering, Mapping};
 
-use meetpoint_test_support::rng::SeededRng;
+use meetpoint_lab::rng::SeededRng;
 
 /// RFC 4787, REQ-5: at least two minutes since the last packet from inside.
 const MAPPING_LIFETIME: Duration = Duration::from_secs(120);

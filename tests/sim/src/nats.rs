@@ -11,7 +11,7 @@ const BLOCK: Ports = Ports::Block { first: BLOCK_START, reused: true };
 const BLOCK_ONCE: Ports = Ports::Block { first: BLOCK_START, reused: false };
 
 /// A type of NAT in the matrix.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Nat {
     /// A public address, and nothing in between.
     Open,

@@ -17,7 +17,7 @@ use super::transport::{SERVER, SERVER_V6, STUN_PORTS};
 use super::world::{Arrival, World};
 
 /// The ids of the TCP and TLS listeners, which follow those for datagrams.
-const STREAM_LISTENERS: [ListenerId; 2] = [ListenerId(5), ListenerId(6)];
+pub(super) const STREAM_LISTENERS: [ListenerId; 2] = [ListenerId(5), ListenerId(6)];
 /// The ports of the TCP and TLS listeners.
 const STREAM_PORTS: [u16; 2] = [STUN_PORTS[0], 5349];
 /// The first source port of streams; each has its own.
@@ -180,6 +180,7 @@ impl World {
         if !STREAM_LISTENERS.contains(&listener) {
             return false;
         }
+        self.live.send_frame(to, payload);
         let Some(node) = self.relaying.streams.get(&to).map(|entry| entry.node) else { return true };
         let delay = self.stream_one_way(node, self.relaying.streams[&to].seed) + self.jitter();
         if let Some(entry) = self.relaying.streams.get_mut(&to) {
@@ -284,7 +285,7 @@ impl World {
 
     /// The server's relay ends all allocations and tells nobody, as when its ports run out.
     pub fn drop_allocations(&mut self) {
-        self.stun = stun_machine(self.secrets.clone(), self.rng.seed(), true);
+        self.stun = stun_machine(self.secrets.clone(), self.rng.seed(), self.relays);
         self.stun
             .handle(self.start + self.now, meetpoint_turn::Input::Wall { unix_ms: self.unix_s() * 1000 });
         self.relaying.sockets.clear();

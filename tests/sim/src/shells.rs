@@ -31,7 +31,11 @@ pub(super) const MAX_TOKENS: usize = 4;
 static CLUSTER_KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::from_bytes(&[9; 32]));
 
 pub(super) fn join_token(number: usize) -> JoinToken {
-    format!("the-simulators-token-{number}").parse().expect("a token")
+    join_token_text(number).parse().expect("a token")
+}
+
+pub(super) fn join_token_text(number: usize) -> String {
+    format!("the-simulators-token-{number}")
 }
 
 impl World {
@@ -45,7 +49,7 @@ impl World {
                 // Each node knows one server.
                 Output::TryServer { .. } => self.violations.push("a trial of no other server".to_owned()),
                 Output::CloseControl => self.close_control(index),
-                Output::LimitReached(_) => {}
+                Output::LimitReached(_) | Output::PathRecovered { .. } => {}
                 Output::SendControl(message) => self.send_to_server(index, message),
                 output
                 @ (Output::OpenStream { .. } | Output::CloseStream { .. } | Output::Channel { .. }) => {
@@ -185,6 +189,7 @@ impl World {
                     self.send_to_node(conn, message);
                 }
                 Out::Close { conn } => {
+                    self.live.close_control(conn);
                     if let Some(at) = self.arrival_at_node(conn) {
                         self.push_at(at, Arrival::ClosedAtNode { conn });
                     }
@@ -222,6 +227,7 @@ impl World {
                 Out::Event(meetpoint_broker::Event::Introduced { presences: [a, b], .. }) => {
                     let now = self.start + self.now;
                     let until = now + Duration::from_secs(CERTIFICATE_LIFE_S);
+                    self.introductions += 1;
                     self.stun.handle(now, meetpoint_turn::Input::Introduced { a, b, until });
                     self.feed_seeds(|| meetpoint_turn::Input::Introduced { a, b, until });
                 }
@@ -230,11 +236,12 @@ impl World {
                     self.feed_seeds(|| meetpoint_turn::Input::Parted { node: session });
                     self.stun.handle(self.start + self.now, input);
                 }
-                // The model has neither passes nor rules.
-                Out::RenewPass { .. }
-                | Out::FindPasses { .. }
-                | Out::Unpair { .. }
-                | Out::EndAllocations { .. } => {}
+                Out::RenewPass { conn, node, presence, pass, .. } => {
+                    self.renew_pass(conn, node, &presence, &pass);
+                }
+                Out::FindPasses { conn, peers, .. } => self.find_passes(conn, &peers),
+                // The model's relays keep forwarding for nodes that have lost their access.
+                Out::Unpair { .. } | Out::EndAllocations { .. } => {}
                 // The model's applications take no leases.
                 Out::Awaited { .. } | Out::Forget { .. } | Out::Lease(_) | Out::Event(_) => {}
             }
@@ -243,6 +250,7 @@ impl World {
 
     fn send_to_node(&mut self, conn: ConnId, mut message: ServerMessage) {
         self.authorize(&mut message);
+        self.live.send_control(conn, &message);
         if self.conditions.json {
             let text = wire::encode(&message);
             if let Some(connection) = self.conns.get(&conn) {
@@ -266,7 +274,11 @@ impl World {
 
     /// The registry: there is one token, and it admits every node that has it.
     fn admit(&mut self, request: AdmitRequest) {
-        let AdmitRequest { conn, presence: session, admission, .. } = request;
+        let AdmitRequest { conn, node, presence: session, admission, pass, .. } = request;
+        if let Some(pass) = pass {
+            return self.admit_with_pass(conn, node, &session, &pass);
+        }
+
         let key = &TOKEN_KEYS[self.token_number];
         let is_good = admission.is_some_and(|claims| {
             let holds = |proof: TokenProof| {
@@ -290,7 +302,7 @@ impl World {
         self.broker.handle(self.start + self.now, input);
     }
 
-    fn credential(&self, session: &PresenceId) -> StunCredential {
+    pub(super) fn credential(&self, session: &PresenceId) -> StunCredential {
         let expires_unix_s = self.unix_s() + CREDENTIAL_LIFE_S.min(self.membership_s);
         let (username, password) = self.secrets.mint(&meetpoint_turn::node_user(session), expires_unix_s);
         let unix_s = self.unix_s();

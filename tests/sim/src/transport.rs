@@ -9,7 +9,7 @@ use meetpoint_turn::{Listener, ListenerId, ListenerRole};
 
 use super::middlebox::Middlebox;
 use super::relays::is_relayed;
-use super::world::{Arrival, ServerLocation, World};
+use super::world::{Arrival, Node, ServerLocation, World};
 
 /// The server's public address, and the one from [`World::add_second_address`].
 pub(super) const SERVER: [Ipv4Addr; 2] = [Ipv4Addr::new(20, 0, 0, 1), Ipv4Addr::new(20, 0, 0, 2)];
@@ -61,11 +61,26 @@ impl World {
         if node.is_unplugged {
             return;
         }
-        let Some((from, ttl)) = self.leave_container(index, from, to, ttl) else { return };
+        if let Some((from, ttl)) = self.leave_container(index, from, to, ttl) {
+            self.send_on_site(site, from, to, payload, ttl);
+        }
+    }
+
+    /// Routes a datagram that a machine has sent on its site's network.
+    pub(super) fn send_on_site(
+        &mut self,
+        site: usize,
+        from: SocketAddr,
+        to: SocketAddr,
+        payload: Vec<u8>,
+        ttl: Option<u8>,
+    ) {
         if self.send_to_server_on_lan(site, from, to, &payload) {
             return;
         }
-        if self.nodes.iter().any(|other| other.site == site && other.has_ip(to.ip())) {
+        if self.nodes.iter().any(|other| other.site == site && other.has_ip(to.ip()))
+            || self.live.has_machine(site, to.ip())
+        {
             // Which of a site's two networks is quicker is random for each datagram.
             let delay = LAN_ONE_WAY + self.conditions.jitter.min(LAN_JITTER) * (self.rng.below(5) as u32);
             return self.push(delay, Arrival::AtHost { site, from, to, payload });
@@ -101,7 +116,9 @@ impl World {
             }
             return;
         }
-        self.cross(self.sites[site].one_way, seen, to, payload);
+        if let Some(queued) = self.sites[site].uplink.send_datagram(now, payload.len()) {
+            self.cross(queued + self.sites[site].one_way, seen, to, payload);
+        }
     }
 
     /// Answers a node's traceroute: each router responds from its address on the near side.
@@ -111,14 +128,19 @@ impl World {
         if (to != primary && to != nearby) || self.nodes[index].effective != Some(EffectiveNetwork::Public) {
             self.violations.push(format!("node {index} asked for the way to {to} without cause"));
         }
-        let IpAddr::V4(ip) = self.nodes[index].ip else { return };
-        let [a, b, c, _] = ip.octets();
-        let site = self.nodes[index].site;
-        let carriers = (1..self.sites[site].middleboxes.len()).map(|at| [100, 64, site as u8, at as u8]);
-        let beyond_host = self.nodes[index].container.as_ref().map(|_| [10, 0, site as u8, 1]);
-        let near = std::iter::once([a, b, c, 1]).chain(beyond_host).chain(carriers);
-        let hops = near.chain([FIRST_ROUTER]).map(|ip| Some(IpAddr::from(ip))).collect();
+        let Node { site, ip: IpAddr::V4(ip), ref container, .. } = self.nodes[index] else { return };
+        let hops = self.routers(site, ip, container.is_some());
         self.push(self.sites[site].one_way * 2, Arrival::RouteTold { node: index, number, hops });
+    }
+
+    /// Returns the routers from an address to the internet.
+    pub(super) fn routers(&self, site: usize, ip: Ipv4Addr, is_in_container: bool) -> Vec<Option<IpAddr>> {
+        let [a, b, c, _] = ip.octets();
+        let carriers = (1..self.sites[site].middleboxes.len()).map(|at| [100, 64, site as u8, at as u8]);
+        let beyond_host = is_in_container.then_some([10, 0, site as u8, 1]);
+
+        let near = std::iter::once([a, b, c, 1]).chain(beyond_host).chain(carriers);
+        near.chain([FIRST_ROUTER]).map(|ip| Some(IpAddr::from(ip))).collect()
     }
 
     /// Checks the rules about sending that hold in every case.
@@ -171,6 +193,9 @@ impl World {
     pub(super) fn cross(&mut self, first_leg: Duration, from: SocketAddr, to: SocketAddr, payload: Vec<u8>) {
         let delay = first_leg + self.jitter() + self.extra_delay(from, to);
         if self.rng.chance(self.conditions.loss_permille) || self.is_apart(from, to) {
+            return;
+        }
+        if self.is_server_offline && [from, to].iter().any(|end| end.ip() == SERVER[0]) {
             return;
         }
         if let Some(seed) = self.seed_at(from).or(self.seed_at(to)) {

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::Input;
+use meetpoint_lab::rng::SeededRng;
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, NodeId, Reachability};
-use meetpoint_test_support::rng::SeededRng;
 
 use super::containers::{CONTAINER_IP, ContainerHost, DOCKER_NAT};
 use super::middlebox::MiddleboxKind;

@@ -18,6 +18,8 @@ use meetpoint_turn::{Secret, Secrets, StunServer as StunMachine};
 use super::containers::{Container, ContainerHost};
 use super::detours::Routes;
 use super::introducers::{Introducers, PeerEvent};
+use super::line::Line;
+use super::live::Attached;
 use super::middlebox::{Middlebox, MiddleboxKind};
 pub use super::node::{Node, Traffic};
 use super::relays::Relaying;
@@ -25,7 +27,7 @@ use super::reported::Reported;
 use super::seeds::Seed;
 use super::shells::{CERTIFICATE_LIFE_S, MAX_TOKENS, cluster, join_token, stun_machine};
 use super::transport::{SERVER, SERVER_ONE_WAY, SERVER_SITE};
-use meetpoint_test_support::rng::SeededRng;
+use meetpoint_lab::rng::SeededRng;
 
 pub(super) const CONTROL_PORT: u16 = 8080;
 const MAIN_PORT: u16 = 40_000;
@@ -107,11 +109,17 @@ pub(super) struct Site {
     pub(super) is_blocked: bool,
     /// The longest UDP payload that the uplink passes by IPv4.
     pub(super) max_payload: usize,
+    pub(super) uplink: Line,
+    pub(super) downlink: Line,
+    /// Whether the site is cut off from the internet.
+    pub(super) is_offline: bool,
+    /// How often its NAT has lost its state, which breaks TCP connections.
+    pub(super) resets: u32,
 }
 
 impl Site {
     pub(super) fn passes(&self, payload: &[u8]) -> bool {
-        !self.is_blocked && payload.len() <= self.max_payload
+        !self.is_blocked && !self.is_offline && payload.len() <= self.max_payload
     }
 }
 
@@ -158,7 +166,7 @@ pub struct World {
     /// The invariants that were violated.
     pub violations: Vec<String>,
     pub(super) relaying: Relaying,
-    relays: bool,
+    pub(super) relays: bool,
     /// How far the server's clock has been set, in seconds.
     clock_set_s: i64,
     /// How long a membership lasts from when it was made or renewed, in seconds.
@@ -172,6 +180,14 @@ pub struct World {
     pub is_stun_blocked: bool,
     /// While the server handles a request from its own site, the address that it was sent to.
     pub(super) addressed_on_lan: Option<IpAddr>,
+    /// Whether the server is cut off from the internet.
+    pub is_server_offline: bool,
+    /// The number of introductions that the server has made.
+    pub introductions: u64,
+    /// The machines of whole nodes, and their connections to the server.
+    pub(super) live: Attached,
+    /// When the latest pass of each node expires, in seconds since 1970.
+    pub(super) passes: BTreeMap<NodeId, u64>,
 }
 
 fn secret(number: u32) -> Secret {
@@ -200,7 +216,7 @@ impl World {
         let mut rng = SeededRng::new(seed);
         let secrets = Secrets::new(vec![secret(0)]).expect("one secret");
         let mut world = Self {
-            start: Instant::now(),
+            start: tokio::time::Instant::now().into_std(),
             now: Duration::ZERO,
             conditions,
             server_location,
@@ -232,6 +248,10 @@ impl World {
             routes: Routes::default(),
             is_stun_blocked: false,
             addressed_on_lan: None,
+            is_server_offline: false,
+            introductions: 0,
+            live: Attached::default(),
+            passes: BTreeMap::new(),
         };
         let unix_ms = START_UNIX_S * 1000;
         let at = world.start;
@@ -338,6 +358,19 @@ impl World {
         self.sites[site].is_blocked = is_blocked;
     }
 
+    /// Sets a site's delay to the middle of the internet, and the lines of its access link.
+    pub fn set_link(&mut self, site: usize, one_way: Duration, uplink: Line, downlink: Line) {
+        let site = &mut self.sites[site];
+        site.one_way = one_way;
+        site.uplink = uplink;
+        site.downlink = downlink;
+    }
+
+    /// Cuts a site off from the internet, or connects it again.
+    pub fn set_offline(&mut self, site: usize, is_offline: bool) {
+        self.sites[site].is_offline = is_offline;
+    }
+
     /// Makes a site's uplink drop datagrams with a longer payload.
     pub fn limit_payload(&mut self, site: usize, max_payload: usize) {
         self.sites[site].max_payload = max_payload;
@@ -357,11 +390,13 @@ impl World {
 
     /// A site's middleboxes forget all mappings, and give other ports from now on.
     pub fn rebind_middlebox(&mut self, site: usize) {
+        self.sites[site].resets += u32::from(self.external(site).is_some());
         self.sites[site].middleboxes.iter_mut().for_each(Middlebox::rebind);
     }
 
     /// A site gets another external address, number `host` of its network.
     pub fn move_middlebox(&mut self, site: usize, host: u8) {
+        self.sites[site].resets += u32::from(self.external(site).is_some());
         if let Some(middlebox) = self.sites[site].middleboxes.last_mut() {
             middlebox.move_to([20, 0, 10 + site as u8, host].into());
         }
@@ -403,6 +438,10 @@ impl World {
             one_way: self.conditions.one_way[site % 2],
             is_blocked: false,
             max_payload: usize::MAX,
+            uplink: Line::default(),
+            downlink: Line::default(),
+            is_offline: false,
+            resets: 0,
         });
         site
     }
@@ -561,6 +600,15 @@ impl World {
         }
     }
 
+    /// Handles everything that is due by `end`, however many steps that takes.
+    pub(super) fn advance(&mut self, end: Duration) {
+        while let Some(next) = self.next_at().filter(|next| *next <= end) {
+            self.now = self.now.max(next);
+            self.step();
+        }
+        self.now = self.now.max(end);
+    }
+
     /// Cuts a node's control connection, as a proxy or a router that restarts does.
     pub fn cut_control(&mut self, node: usize) {
         if let Some(conn) = self.nodes[node].conn {
@@ -598,7 +646,7 @@ impl World {
         self.sites[site].middleboxes.iter_mut().for_each(Middlebox::restart);
     }
 
-    fn next_at(&self) -> Option<Duration> {
+    pub(super) fn next_at(&self) -> Option<Duration> {
         let deadlines = self.nodes.iter().map(Node::deadline);
         let introducers = self.introducers.machines.values().map(meetpoint_broker::Introducer::poll_timeout);
         let deadlines =

@@ -25,7 +25,6 @@ pub mod networks;
 pub mod passes;
 pub mod poll;
 pub mod port;
-pub mod rng;
 #[cfg(target_os = "linux")]
 mod rules;
 #[cfg(unix)]
@@ -33,3 +32,5 @@ pub mod small_disk;
 #[cfg(target_os = "linux")]
 pub mod ssh;
 pub mod turn_client;
+
+pub use meetpoint_lab::rng;

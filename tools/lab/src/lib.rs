@@ -30,6 +30,7 @@ mod private_link;
 pub mod probe;
 mod process;
 pub mod punch;
+pub mod rng;
 mod tools;
 mod user_namespace;
 mod wiring;

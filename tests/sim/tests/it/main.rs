@@ -13,6 +13,7 @@ mod power;
 mod relay;
 mod rendezvous;
 mod replay_attacks;
+mod search;
 mod upgrades;
 mod verdicts;
 

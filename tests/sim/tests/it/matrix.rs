@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::Input;
+use meetpoint_lab::rng::SeededRng;
 use meetpoint_proto::{Allocator, ClusterNetwork, EffectiveNetwork, Mapping, NatDepth};
 use meetpoint_sim::middlebox::MiddleboxKind;
 use meetpoint_sim::nats::Nat;
 use meetpoint_sim::oracle::{self, Verdict};
 use meetpoint_sim::world::{Conditions, Node, ServerLocation, World};
-use meetpoint_test_support::rng::SeededRng;
 use parking_lot::Mutex;
 
 const ALL_CASES: u64 = 12;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use meetpoint_lab::probe::{
     Behavior, Dependence, EarlyInbound, Measurement, ObservedAddrs, PORTS_PER_ADDR, classify,
 };
+use meetpoint_lab::rng::SeededRng;
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
 use meetpoint_proto::Mapping;
 use meetpoint_sim::middlebox::{Middlebox, MiddleboxKind, Ports};
 use meetpoint_sim::nats::Nat;
-use meetpoint_test_support::rng::SeededRng;
 
 /// A host behind model middleboxes, and the world outside.
 struct Bench {

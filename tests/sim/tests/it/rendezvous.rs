@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::{Input, PathKind};
+use meetpoint_lab::rng::SeededRng;
 use meetpoint_proto::meet::{AgreementSecret, GuestMessage, Half, IntroducerMessage, Meeting};
 use meetpoint_proto::wire::CertificateText;
 use meetpoint_proto::{Certificate, NetworkClass, NodeId, Signature, TicketId};
 use meetpoint_sim::nats::Nat;
 use meetpoint_sim::world::{Conditions, ServerLocation, World};
-use meetpoint_test_support::rng::SeededRng;
 
 const ALL_CASES: u64 = 200;
 /// The NATs with endpoint-independent mapping, so that every pair of them can meet.

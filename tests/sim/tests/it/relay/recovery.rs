@@ -1,9 +1,9 @@
 //! Data flows again within five seconds after UDP or a relay has failed.
 
 use meetpoint_agent::Counters;
+use meetpoint_lab::rng::SeededRng;
 use meetpoint_proto::wire::RelayState;
 use meetpoint_sim::seeds::Fault;
-use meetpoint_test_support::rng::SeededRng;
 
 use super::*;
 
