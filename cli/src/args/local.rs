@@ -7,10 +7,10 @@ use super::heading;
 /// `meetpoint demo`.
 #[derive(Debug, Args)]
 pub(crate) struct DemoArgs {
-    /// Run on the loopback interface, without simulated NATs.
+    /// Run on the loopback interface, without NATs.
     ///
-    /// By default, the demo simulates NATs on Linux. This requires iproute2, nftables, and either
-    /// unprivileged user namespaces or root.
+    /// By default, the demo creates real NATs if it runs on Linux with iproute2, nftables, and either
+    /// unprivileged user namespaces or root. Otherwise, it uses a simulated network.
     #[arg(long, env = "MEETPOINT_LOOPBACK")]
     pub(crate) loopback: bool,
     /// Exit when the demo is finished.

@@ -5,8 +5,8 @@
 //!
 //! On Linux, the demo uses network namespaces to simulate the internet, with an office network and
 //! a home network behind port-restricted NATs. Unless the user is root, it first restarts itself in
-//! a user namespace. If it cannot create the networks, it explains why and runs on loopback. The
-//! server and nodes are child processes launched from the same binary.
+//! a user namespace. The server and nodes are child processes launched from the same binary. If the
+//! demo cannot create the networks, it runs the same steps inside the simulator.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,10 +19,10 @@ use crate::os::scratch::Scratch;
 use crate::os::signals::Stop;
 use crate::output;
 
-mod advice;
 mod forward;
 mod node;
 mod server;
+mod simulated;
 mod story;
 mod timeline;
 
@@ -32,13 +32,14 @@ use timeline::Timeline;
 /// Runs the demo until Ctrl-C (or, with `--once`, until its last step).
 pub(crate) async fn run(args: &DemoArgs) -> Result<(), Failure> {
     // This may restart the program, so it comes first.
-    let loopback = args.loopback || or_explain(meetpoint_lab::acquire_privileges())?.is_none();
+    let privileges = (!args.loopback).then(meetpoint_lab::acquire_privileges);
+    let stays_open = !args.once;
 
     let mut stop = Stop::with_terminal()?;
     let stopping = Arc::new(AtomicBool::new(false));
     let timeline = Timeline::new(Arc::clone(&stopping));
     // The lab and the child processes are created, watched and removed by blocking code.
-    let mut running = tokio::task::spawn_blocking(move || start(&timeline, loopback));
+    let mut running = tokio::task::spawn_blocking(move || start(&timeline, privileges, stays_open));
     let running = tokio::select! {
         running = &mut running => running,
         _ = stop.wait() => {
@@ -47,8 +48,10 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), Failure> {
         }
     };
     let running = running.map_err(|error| Failure::failed(format!("demo failed: {error}")))??;
-    if !args.once && !stopping.load(Ordering::Relaxed) {
-        let server = &running.processes.server;
+    if let Some(Processes { server, .. }) = &running.processes
+        && stays_open
+        && !stopping.load(Ordering::Relaxed)
+    {
         let (ui, forwarding) = forward::open(server.host.clone(), server.http).await?;
         let token = server.admin_token_file();
         output::print(format!(
@@ -68,38 +71,36 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), Failure> {
 
 /// Everything that must exist as long as the demo. Dropped in this order: the processes, the namespaces, the files.
 struct Running {
-    processes: Processes,
+    processes: Option<Processes>,
     _lab: Option<Lab>,
     _scratch: Scratch,
 }
 
-fn start(timeline: &Timeline, loopback: bool) -> Result<Running, Failure> {
+/// Runs the steps. `privileges` is `None` if the demo is to run on loopback.
+fn start(
+    timeline: &Timeline,
+    privileges: Option<Result<(), LabError>>,
+    stays_open: bool,
+) -> Result<Running, Failure> {
     let scratch = Scratch::new("demo")?;
     let data = scratch.path().join("data");
-    let network = if loopback { None } else { build_network(timeline)? };
 
-    let processes = match &network {
-        Some((lab, hosts)) => story::behind_nats(timeline, lab, hosts, data)?,
-        None => story::on_loopback(timeline, data)?,
+    let (processes, lab) = match privileges.map(|acquired| acquired.and_then(|()| build_network())) {
+        None => (Some(story::on_loopback(timeline, data)?), None),
+        Some(Ok((lab, hosts))) => (Some(story::behind_nats(timeline, &lab, &hosts, data)?), Some(lab)),
+        // Ctrl-C also kills `ip` and `nft`, which must not be reported as a problem with the machine.
+        Some(Err(_)) if timeline.is_stopping() => return Err(Failure::failed("interrupted")),
+        Some(Err(error)) => {
+            simulated::run(timeline, &error)?;
+            (stays_open.then(|| story::for_dashboard(timeline, data)).transpose()?, None)
+        }
     };
-    Ok(Running { processes, _lab: network.map(|(lab, _)| lab), _scratch: scratch })
+    Ok(Running { processes, _lab: lab, _scratch: scratch })
 }
 
-/// Creates the NATs and their hosts. Returns `None` if this machine does not support them.
-fn build_network(timeline: &Timeline) -> Result<Option<(Lab, Hosts)>, Failure> {
-    let network = Lab::new().and_then(|mut lab| Hosts::build(&mut lab).map(|hosts| (lab, hosts)));
-
-    // Ctrl-C also kills `ip` and `nft`, which must not be reported as a problem with the machine.
-    if network.is_err() && timeline.is_stopping() {
-        return Err(Failure::failed("interrupted"));
-    }
-    or_explain(network)
-}
-
-/// Returns the value, or prints why the demo has to run without NATs.
-fn or_explain<T>(outcome: Result<T, LabError>) -> Result<Option<T>, Failure> {
-    if let Err(error) = &outcome {
-        output::print(format!("Running the demo without NATs: {}\n", advice::explain(error)))?;
-    }
-    Ok(outcome.ok())
+/// Creates the NATs and their hosts.
+fn build_network() -> Result<(Lab, Hosts), LabError> {
+    let mut lab = Lab::new()?;
+    let hosts = Hosts::build(&mut lab)?;
+    Ok((lab, hosts))
 }

@@ -25,6 +25,7 @@ mount --no-canonicalize --bind /proc/self/fd/3 /run/bin/meetpoint"#;
 
 const ONCE: &str = "meetpoint demo --once";
 const HOLE_PUNCHED: &str = "introduced to bob at 20.0.0.11:";
+const SIMULATED_PUNCH: &str = "carol   introduced to bob at 20.0.10.1:";
 
 /// Returns a command that runs `setup` as root and then `line` as `nobody`.
 fn as_nobody(setup: &str, line: &str) -> Command {
@@ -44,6 +45,14 @@ fn is_supported(test: &str) -> bool {
         skip(test, &format!("user namespaces are unavailable: {}", printed.trim()));
     }
     printed.is_empty()
+}
+
+/// Returns a shell command that makes a tool unusable.
+fn hide(tool: &str) -> String {
+    format!(
+        "for dir in /usr/local/sbin /usr/sbin /sbin /usr/bin /bin; do \
+             [ ! -f $dir/{tool} ] || mount --bind /dev/null $dir/{tool}; done"
+    )
 }
 
 fn value_after(demo: &mut Process, label: &str) -> String {
@@ -100,17 +109,11 @@ fn the_server_is_reachable_until_the_demo_is_interrupted() {
 }
 
 #[test]
-fn a_missing_prerequisite_is_reported_before_the_loopback_demo() {
-    if !is_supported("a_missing_prerequisite_is_reported_before_the_loopback_demo") {
+fn without_a_prerequisite_all_steps_run_on_a_simulated_network() {
+    if !is_supported("without_a_prerequisite_all_steps_run_on_a_simulated_network") {
         return;
     }
 
-    let hide = |tool: &str| {
-        format!(
-            "for dir in /usr/local/sbin /usr/sbin /sbin /usr/bin /bin; do \
-             [ ! -f $dir/{tool} ] || mount --bind /dev/null $dir/{tool}; done"
-        )
-    };
     let failing_nft = "printf '#!/bin/sh\\nexit 1' >/run/bin/nft; chmod +x /run/bin/nft";
     // Each user namespace has its own limits, so this does not affect the machine.
     let limited = format!(
@@ -121,13 +124,38 @@ fn a_missing_prerequisite_is_reported_before_the_loopback_demo() {
     for (mut command, expected) in [
         (as_nobody(&hide("ip"), ONCE), "apt-get install iproute2"),
         (as_nobody(&hide("nft"), ONCE), "apt-get install nftables"),
-        (as_nobody(failing_nft, ONCE), "modprobe -a nf_tables"),
-        (as_nobody("", &limited), "The sysctl user.max_user_namespaces is 0."),
-        (as_nobody("mount --bind -o ro /proc/sys /proc/sys", ONCE), "--privileged"),
+        (as_nobody(failing_nft, ONCE), "/run/bin/nft"),
+        (as_nobody("", &limited), "user namespace"),
+        (as_nobody("mount --bind -o ro /proc/sys /proc/sys", ONCE), "Read-only file system"),
     ] {
         let printed = succeeds(&mut command);
-        for part in [expected, "two nodes on loopback", "bytes echoed by bob"] {
+        let first_line = printed.lines().next().unwrap_or_default();
+        assert!(first_line.contains("simulates the network") && first_line.contains(expected), "{printed}");
+
+        for part in
+            ["rejected: public_node_in_private_cluster", "hole punching, at 20.0.10.1:", SIMULATED_PUNCH]
+        {
             assert!(printed.contains(part), "{part}:\n{printed}");
         }
+        assert_eq!(printed.matches("65536 bytes echoed by bob").count(), 2, "{printed}");
     }
+}
+
+#[test]
+fn the_dashboard_follows_the_simulated_steps() {
+    if !is_supported("the_dashboard_follows_the_simulated_steps") {
+        return;
+    }
+
+    let mut demo = started(&mut as_nobody(&hide("nft"), "meetpoint demo"), SIMULATED_PUNCH);
+    let url = value_after(&mut demo, "Dashboard:");
+    let token = fs::read_to_string(value_after(&mut demo, "Admin token file:")).expect("the token");
+
+    let stream =
+        TcpStream::connect(url.trim_start_matches("http://").trim_end_matches('/')).expect("a connection");
+    let response = request(stream, token.trim(), "GET", "/v1/clusters/default/nodes", "");
+
+    send_signal(demo.id(), Signal::SIGINT);
+    assert!(demo.wait(STEP_TIMEOUT).expect("the demo exits").success(), "{}", demo.output());
+    assert!(format!("{response:?}").contains("alice"), "{response:?}");
 }

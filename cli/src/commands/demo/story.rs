@@ -1,4 +1,4 @@
-//! The two demo scenarios: one runs behind NATs, the other on loopback.
+//! The demo scenarios that use real processes, either behind NATs or on loopback.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -15,6 +15,16 @@ const PUBLIC_ADDR: Ipv4Addr = SERVER_ADDRS[0];
 const NAT: NatKind = NatKind::PortRestricted;
 const ECHO: &[&str] = &["--echo"];
 const CONNECT: &[&str] = &["--connect", "bob"];
+
+/// Without namespaces, the default ports may be in use, and would be exposed to the network.
+const LOOPBACK_FLAGS: &[&str] = &["--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
+
+pub(super) const PRIVATE_STEP: &str =
+    "\n1. By default, the cluster is private: the office nodes connect, but the home node is rejected.";
+pub(super) const UPGRADE_STEP: &str =
+    "\n3. The cluster becomes public, and the running nodes discover their public addresses using STUN.";
+pub(super) const HOLE_PUNCHING_STEP: &str =
+    "\n4. The home node joins and uses hole punching to connect through both NATs.";
 
 /// The running processes. The nodes come first, so that they are stopped first.
 pub(super) struct Processes {
@@ -56,10 +66,7 @@ pub(super) fn behind_nats(
     measure_nat(timeline, lab, "office", &hosts.bob)?;
     measure_nat(timeline, lab, "home", &hosts.carol)?;
 
-    output::print(
-        "\n1. By default, the cluster is private: the office nodes connect, but the home \
-         node is rejected.",
-    )?;
+    output::print(PRIVATE_STEP)?;
     let server = Server::start(timeline, Some(lab.server().clone()), data, &[])?;
     let mut nodes = connect_privately(timeline, &server, SERVER_PRIVATE_ADDR, Some(hosts))?;
     let start_carol = || Node::start("carol", Some(&hosts.carol), &server, PUBLIC_ADDR, CONNECT);
@@ -68,14 +75,12 @@ pub(super) fn behind_nats(
     output::print("\n2. A REST request registers the server's public address as a seed.")?;
     server.put_seed(timeline, PUBLIC_ADDR, "")?;
 
-    output::print(
-        "\n3. The cluster becomes public, and the running nodes discover their public addresses using STUN.",
-    )?;
+    output::print(UPGRADE_STEP)?;
     for node in &mut nodes {
         node.reachable(timeline, "hole_punching")?;
     }
 
-    output::print("\n4. The home node joins and uses hole punching to connect through both NATs.")?;
+    output::print(HOLE_PUNCHING_STEP)?;
     let mut carol = start_carol()?;
     carol.joined(timeline)?;
     carol.connected(timeline)?;
@@ -88,9 +93,7 @@ pub(super) fn on_loopback(timeline: &Timeline, data: PathBuf) -> Result<Processe
         "This demo runs a server and two nodes on loopback.\n\n\
          1. Without a public seed, the cluster is private.",
     )?;
-    // Without namespaces, the default ports may be in use, and would be exposed to the network.
-    let flags = ["--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
-    let server = Server::start(timeline, None, data, &flags)?;
+    let server = Server::start(timeline, None, data, LOOPBACK_FLAGS)?;
     let nodes = connect_privately(timeline, &server, Ipv4Addr::LOCALHOST, None)?;
 
     output::print(
@@ -102,8 +105,17 @@ pub(super) fn on_loopback(timeline: &Timeline, data: PathBuf) -> Result<Processe
         "\nLoopback has no public address or NAT, so this run skips the remaining steps: \
          discovering public\n\
          addresses and connecting an external node using hole punching. To see them, run\n\
-         `meetpoint demo` on Linux without --loopback, and fix any problem that it reports first.",
+         `meetpoint demo` without --loopback.",
     )?;
+    Ok(Processes { _nodes: nodes, server })
+}
+
+/// Starts a server and two nodes after the simulated steps, whose server has no HTTP interface.
+pub(super) fn for_dashboard(timeline: &Timeline, data: PathBuf) -> Result<Processes, Failure> {
+    output::print("\nTo show the dashboard, the demo now starts a real server and two nodes on loopback.")?;
+
+    let server = Server::start(timeline, None, data, LOOPBACK_FLAGS)?;
+    let nodes = connect_privately(timeline, &server, Ipv4Addr::LOCALHOST, None)?;
     Ok(Processes { _nodes: nodes, server })
 }
 

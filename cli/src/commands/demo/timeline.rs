@@ -11,7 +11,7 @@ use crate::exit::Failure;
 use crate::output;
 
 /// Timeout of each step. All of them together take a few seconds.
-const STEP_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often to check for Ctrl-C while waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
