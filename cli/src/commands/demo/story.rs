@@ -110,7 +110,7 @@ pub(super) fn on_loopback(timeline: &Timeline, data: PathBuf) -> Result<Processe
     Ok(Processes { _nodes: nodes, server })
 }
 
-/// Starts a server and two nodes after the simulated steps, whose server has no HTTP interface.
+/// Starts a real server and two nodes, because the simulated server has no HTTP interface.
 pub(super) fn for_dashboard(timeline: &Timeline, data: PathBuf) -> Result<Processes, Failure> {
     output::print("\nTo show the dashboard, the demo now starts a real server and two nodes on loopback.")?;
 

@@ -24,7 +24,7 @@ pub(super) const IMPROVEMENT_TIME: Duration = Duration::from_secs(30);
 pub(super) const RETURN_TIME: Duration = Duration::from_secs(75);
 /// How long the last flight of a handshake may be on its way after `connect` has returned.
 const LAST_FLIGHT_TIME: Duration = Duration::from_millis(250);
-/// How long a hub is busy after all of its peers have connected at once.
+/// How long a hub is busy after all of its peers have connected concurrently.
 const RUSH_TIME: Duration = Duration::from_secs(15);
 /// A node has passed its first check if it has been undisturbed for this long.
 const FIRST_CHECK_TIME: Duration = Duration::from_secs(20);
@@ -157,7 +157,7 @@ impl Pair<'_> {
 
     /// G3: returns by when a response must arrive on a connection that was opened at `opened`.
     pub(super) fn response_deadline(&self, opened: Duration, sent: Duration) -> Duration {
-        // G3 is about interruptions, and not about a crowd that connects all at once.
+        // G3 is about interruptions, and not about a crowd that connects concurrently.
         let rush_time = self.rush_time();
         let mut deadline = sent.max(opened + rush_time) + RECOVERY_TIME;
 

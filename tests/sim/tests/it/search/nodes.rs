@@ -167,7 +167,7 @@ fn builder(stage: &Stage, index: NodeIndex) -> Builder {
     }
 }
 
-/// Folds a node's events until it has ended.
+/// Folds a node's events until it has shut down.
 async fn follow_events(stage: &Stage, index: NodeIndex, node: &Node) {
     let mut events = node.events();
 
