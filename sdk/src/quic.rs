@@ -26,17 +26,17 @@ use std::time::Duration;
 use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::NodeId;
 use quinn::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
-use quinn::{ClientConfig, Connection, Endpoint, ServerConfig, ValidationTokenConfig};
+use quinn::{ClientConfig, Connecting, Connection, Endpoint, ServerConfig, ValidationTokenConfig};
 use rustls::sign::CertifiedKey;
 use thiserror::Error;
 use tokio::sync::Notify;
 
-use crate::clock;
 use crate::key::NodeKey;
 use crate::limits::LimitLog;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::socket::batch::BatchingRuntime;
 use crate::socket::jumbo::JUMBO_PACKET_LEN;
+use crate::socket::last_flight::LastFlight;
 use crate::socket::mux::Mux;
 use crate::socket::paths::{PathTable, SyntheticAddr};
 use crate::tasks::Runtimes;
@@ -63,6 +63,7 @@ mod transport;
 mod watch;
 
 pub(crate) use acceptor::Acceptor;
+use acceptor::Arrivals;
 pub(crate) use congestion::{Delivery, close, delivery};
 use datagrams::Backlog;
 use error::CLOSE_DONE;
@@ -129,9 +130,6 @@ const ALL_HANDSHAKES_TIMEOUT: Duration = Duration::from_secs(25);
 /// packets ever more rarely, so the new path could stay unused for seconds.
 const STALE_AFTER: Duration = Duration::from_millis(500);
 const STALE_ROUNDS: u32 = 5;
-
-/// A handshake that takes longer has met loss, a long queue or a pause, even on a satellite link.
-const SLOW_HANDSHAKE: Duration = Duration::from_secs(1);
 
 /// Bounds on the round trip that a connection assumes at first. If it were shorter, packets to a busy peer would be repeated. The
 /// longest is QUIC's own assumption (RFC 9002, section 6.2.2).
@@ -206,6 +204,7 @@ pub(crate) struct Quic {
     protocols: Arc<Protocols>,
     budget: Arc<Budget>,
     early: Arc<EarlyHandshakes>,
+    arrivals: Arc<Arrivals>,
     limits: QuicLimits,
     hurry: Arc<Notify>,
 }
@@ -237,7 +236,14 @@ impl Quic {
         });
         let endpoint = Endpoint::new_with_abstract_socket(config, None, Arc::<Mux>::clone(&mux), runtime)?;
         let protocols = Arc::new(Protocols::new(endpoint.clone(), Arc::clone(&mux), settings));
-        let acceptor = Acceptor::new(endpoint.clone(), Arc::clone(&paths), allowlist, Arc::clone(&protocols));
+        let arrivals = Arc::<Arrivals>::default();
+        let acceptor = Acceptor::new(
+            endpoint.clone(),
+            Arc::clone(&paths),
+            allowlist,
+            Arc::clone(&protocols),
+            Arc::clone(&arrivals),
+        );
         let budget = Arc::new(Budget::new(limits.receive, Arc::clone(&mux.limits)));
         let quic = Self {
             runtimes,
@@ -248,6 +254,7 @@ impl Quic {
             protocols,
             budget,
             early: Arc::default(),
+            arrivals,
             limits,
             hurry,
         };
@@ -309,7 +316,6 @@ impl Quic {
         if self.paths.route_to(peer).is_none() {
             return Err(ConnectError::NoPath);
         }
-        let addr = SyntheticAddr::of(peer).socket_addr();
         let handshakes = async {
             // Needless retransmissions would multiply the load of a burst.
             let initial_rtt = rtt + queue.expected_delay() / STALE_ROUNDS;
@@ -321,17 +327,14 @@ impl Quic {
             })?;
 
             loop {
-                let route = self.paths.route_to(peer);
+                let changed = self.paths.next_change(peer);
                 let is_early = early.is_some();
-                let started = clock::now();
-                let connecting = early
-                    .take()
-                    .map_or_else(|| self.endpoint.connect_with(config.clone(), addr, SERVER_NAME), Ok)
-                    .map_err(|_endpoint_stopped| ConnectError::Closing)?;
+                let connecting =
+                    early.take().map_or_else(|| self.start_handshake(config.clone(), peer), Ok)?;
                 let replaced = async {
                     sleep(STALE_AFTER.max(rtt * STALE_ROUNDS)).await;
                     sleep(queue.expected_delay()).await;
-                    self.paths.wait_for_route_change(peer, route).await;
+                    changed.await;
                     self.paths.wait_for_path(peer).await;
                 };
                 tokio::select! {
@@ -340,11 +343,6 @@ impl Quic {
                         Ok(outcome) => match outcome.map_err(ConnectError::from) {
                             // An early handshake may have omitted the hybrid key share.
                             Err(ConnectError::KeyExchange) if is_early => {}
-                            Ok(connection) if clock::since(started) > SLOW_HANDSHAKE => {
-                                if timeout(HANDSHAKE_TIMEOUT, confirmed(&connection)).await.is_ok() {
-                                    return Ok(connection);
-                                }
-                            }
                             outcome => return outcome,
                         },
                         Err(_) if self.paths.route_to(peer).is_none() => return Err(ConnectError::TimedOut),
@@ -358,13 +356,19 @@ impl Quic {
         queue.run(rtt, handshakes).await
     }
 
+    fn start_handshake(&self, config: ClientConfig, peer: &NodeId) -> Result<Connecting, ConnectError> {
+        let addr = SyntheticAddr::of(peer).socket_addr();
+        LastFlight::record(|| self.endpoint.connect_with(config, addr, SERVER_NAME))
+            .map_err(|_endpoint_stopped| ConnectError::Closing)
+    }
+
     /// Waits until the peer of a connection is lost, and returns the reason.
     pub(crate) fn lost(
         &self,
         peer: NodeId,
         connection: Arc<Connection>,
     ) -> impl Future<Output = &'static str> + Send + use<> {
-        watch::lost(Arc::clone(&self.paths), peer, connection, self.limits.path_loss_timeout)
+        watch::lost(Arc::clone(&self.mux), peer, connection, self.limits.path_loss_timeout)
     }
 
     /// Charges a connection to its peer's receive budget. The returned future runs its flow
@@ -389,6 +393,12 @@ impl Quic {
 
     pub(crate) fn paths(&self) -> &Arc<PathTable> {
         &self.paths
+    }
+
+    /// Returns whether a handshake from `peer` is in progress. The peer may already count as
+    /// connected, because it completes the handshake first.
+    pub(crate) fn is_accepting(&self, peer: &NodeId) -> bool {
+        self.arrivals.contains(peer)
     }
 
     /// Whether any connection is open, or still tells its peer that it is closed.
@@ -485,18 +495,6 @@ impl ServerSettings {
 /// The longest datagram that a connection takes; `None` if the peer takes none.
 pub(crate) fn max_datagram_len(connection: &Connection) -> Option<usize> {
     Some(connection.max_datagram_size()?.min(MAX_DATAGRAM_LEN))
-}
-
-/// Waits until the peer has received the last flight of a client's handshake, or has closed the
-/// connection.
-///
-/// After a [slow handshake](SLOW_HANDSHAKE), that flight is likely to be lost too, and QUIC may need
-/// minutes to repeat it. A new handshake is the faster repair, but it is only possible until the
-/// application has the connection.
-async fn confirmed(connection: &Connection) {
-    while connection.stats().frame_rx.handshake_done == 0 && connection.close_reason().is_none() {
-        sleep(MIN_INITIAL_RTT).await;
-    }
 }
 
 #[cfg(test)]

@@ -42,7 +42,8 @@ impl Driver {
                 Output::Channel { pair, channel } => self.parts.mux.paths().set_channel(pair, channel),
                 Output::Path { peer, path } => {
                     self.set_path(peer, path);
-                    let is_stranded = path.is_none() && !self.parts.shared.unused(&peer);
+                    let is_stranded = path.is_none()
+                        && (!self.parts.shared.unused(&peer) || self.parts.quic.is_accepting(&peer));
                     if is_stranded {
                         self.port_mapping.suspect_restart();
                     }

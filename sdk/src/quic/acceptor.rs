@@ -6,6 +6,7 @@ use std::time::Duration;
 use meetpoint_agent::Limit;
 use meetpoint_io::time::timeout;
 use meetpoint_proto::NodeId;
+use parking_lot::Mutex;
 use quinn::{Connection, ConnectionError, Endpoint, Incoming, ServerConfig};
 use thiserror::Error;
 use tokio::task::{JoinError, JoinSet};
@@ -37,6 +38,17 @@ pub(crate) struct Acceptor {
     /// Handshakes run side by side, so that a slow peer delays only itself.
     handshakes: JoinSet<Result<(NodeId, Connection), AcceptError>>,
     protocols: Arc<Protocols>,
+    arrivals: Arc<Arrivals>,
+}
+
+/// The peers of the handshakes in progress, with one entry for each.
+#[derive(Debug, Default)]
+pub(super) struct Arrivals(Mutex<Vec<NodeId>>);
+
+/// Removes an entry from [`Arrivals`] when it is dropped.
+struct Arrival {
+    peer: NodeId,
+    list: Arc<Arrivals>,
 }
 
 /// Why an incoming connection was not accepted.
@@ -52,14 +64,35 @@ enum AcceptError {
     Task(#[from] JoinError),
 }
 
+impl Arrivals {
+    pub(super) fn contains(&self, peer: &NodeId) -> bool {
+        self.0.lock().contains(peer)
+    }
+
+    fn add(self: &Arc<Self>, peer: NodeId) -> Arrival {
+        self.0.lock().push(peer);
+        Arrival { peer, list: Arc::clone(self) }
+    }
+}
+
+impl Drop for Arrival {
+    fn drop(&mut self) {
+        let mut peers = self.list.0.lock();
+        if let Some(index) = peers.iter().position(|peer| *peer == self.peer) {
+            peers.swap_remove(index);
+        }
+    }
+}
+
 impl Acceptor {
     pub(super) fn new(
         endpoint: Endpoint,
         paths: Arc<PathTable>,
         allowlist: Arc<PeerAllowlist>,
         protocols: Arc<Protocols>,
+        arrivals: Arc<Arrivals>,
     ) -> Self {
-        Self { endpoint, paths, allowlist, handshakes: JoinSet::new(), protocols }
+        Self { endpoint, paths, allowlist, handshakes: JoinSet::new(), protocols, arrivals }
     }
 
     /// Accepts peers' connections and gives them to their protocols, until the endpoint is closed.
@@ -97,7 +130,12 @@ impl Acceptor {
         match self.paths.peer_at(incoming.remote_address()) {
             Some(peer) if self.allowlist.contains(&peer) && !self.protocols.is_stopped() => {
                 let config = self.protocols.config_for(PathProfile::of(&self.paths, &peer));
-                self.handshakes.spawn(handshake(incoming, peer, config, Arc::clone(&self.paths)));
+                self.handshakes.spawn(handshake(
+                    incoming,
+                    self.arrivals.add(peer),
+                    config,
+                    Arc::clone(&self.paths),
+                ));
             }
             _ => {
                 tracing::debug!(from = %incoming.remote_address(), "incoming connection refused");
@@ -110,10 +148,11 @@ impl Acceptor {
 /// `config` replaces the endpoint's settings.
 async fn handshake(
     incoming: Incoming,
-    peer: NodeId,
+    arrival: Arrival,
     config: Option<ServerConfig>,
     paths: Arc<PathTable>,
 ) -> Result<(NodeId, Connection), AcceptError> {
+    let peer = arrival.peer;
     let (connecting, task) = with_spawned_task(|| match config {
         Some(config) => incoming.accept_with(Arc::new(config)),
         None => incoming.accept(),

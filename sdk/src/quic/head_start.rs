@@ -10,9 +10,8 @@ use parking_lot::Mutex;
 use quinn::Connecting;
 use web_time::{Duration, Instant};
 
-use super::{Liveness, PostQuantum, Quic, SERVER_NAME};
+use super::{Liveness, PostQuantum, Quic};
 use crate::clock;
-use crate::socket::paths::SyntheticAddr;
 
 /// The number of round trips within which the path must be verified. After that, QUIC would soon
 /// back off its retransmissions, so a new handshake is faster.
@@ -58,8 +57,7 @@ impl Quic {
         };
         let config = self.client_config(&peer, rtt, protocol, Liveness::WATCHED, post_quantum).ok()?;
 
-        let addr = SyntheticAddr::of(&peer).socket_addr();
-        let connecting = Mutex::new(Some(self.endpoint.connect_with(config, addr, SERVER_NAME).ok()?));
+        let connecting = Mutex::new(Some(self.start_handshake(config, &peer).ok()?));
         let attempt =
             Arc::new(Attempt { peer, usable_until: clock::now() + rtt * MAX_ROUND_TRIPS, connecting });
 

@@ -18,6 +18,7 @@ use quinn_proto::transport_parameters::TransportParameters;
 use super::abort::Abort;
 use super::flow::{BASE_STREAM_WINDOW, Flow, lower_stream_windows};
 use super::transport::StreamLimits;
+use crate::socket::last_flight::LastFlight;
 
 /// The bit of a packet's first byte that marks a long header. Only the handshake uses those.
 const LONG_HEADER: u8 = 0x80;
@@ -34,6 +35,8 @@ pub(crate) struct SessionInfo {
     pub(crate) protocol: Vec<u8>,
     pub(super) abort: Arc<Abort>,
     pub(super) flow: Arc<Flow>,
+    /// Set on the side that has opened the connection.
+    pub(super) last_flight: Option<Arc<LastFlight>>,
 }
 
 impl SessionInfo {
@@ -79,11 +82,17 @@ struct ObservedSession {
     tls: Box<dyn Session>,
     abort: Arc<Abort>,
     flow: Arc<Flow>,
+    last_flight: Option<Arc<LastFlight>>,
 }
 
 impl ObservedSession {
     fn new(tls: Box<dyn Session>, streams: StreamLimits) -> Self {
-        Self { tls, abort: Arc::default(), flow: Arc::new(Flow::new(streams.window, streams.count)) }
+        Self {
+            tls,
+            abort: Arc::default(),
+            flow: Arc::new(Flow::new(streams.window, streams.count)),
+            last_flight: LastFlight::current(),
+        }
     }
 
     fn observe(&self, keys: KeyPair<Box<dyn PacketKey>>) -> KeyPair<Box<dyn PacketKey>> {
@@ -105,6 +114,7 @@ impl Session for ObservedSession {
             protocol: protocol.unwrap_or_default(),
             abort: Arc::clone(&self.abort),
             flow: Arc::clone(&self.flow),
+            last_flight: self.last_flight.clone(),
         }))
     }
 

@@ -22,8 +22,9 @@ use web_time::Duration;
 
 use super::congestion::Signals;
 use super::datagrams::nudge;
-use super::phrases;
+use super::{SessionInfo, phrases};
 use crate::clock;
+use crate::socket::mux::Mux;
 use crate::socket::paths::{PathTable, Route};
 
 /// How long a connection waits for a new path, unless the node is set to something else. That is enough to punch one a few times.
@@ -42,6 +43,10 @@ pub(super) const UNHEARD_TIMEOUT: Duration = Duration::from_secs(240);
 const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The time between two copies of a handshake's last flight. After a longer silence, the agent
+/// would suspect that a firewall blocks QUIC.
+const FLIGHT_INTERVAL: Duration = Duration::from_millis(750);
+
 /// The most probes on one path. Correcting the estimate after an outage of a day takes about 90.
 const MAX_PROBES: usize = 128;
 
@@ -52,26 +57,49 @@ pub(super) fn idle_timeout(path_loss_timeout: Duration) -> Duration {
 
 /// Waits until the peer of a connection is lost, and returns the reason. Changes count from this call on.
 pub(super) fn lost(
-    paths: Arc<PathTable>,
+    mux: Arc<Mux>,
     peer: NodeId,
     connection: Arc<Connection>,
     path_loss_timeout: Duration,
 ) -> impl Future<Output = &'static str> + Send {
-    let route = paths.route_to(&peer);
-    let process = paths.process(&peer);
+    let route = mux.paths().route_to(&peer);
+    let process = mux.paths().process(&peer);
+
     async move {
+        let paths = mux.paths();
         tokio::select! {
-            never = follow(&paths, &peer, &connection, route) => match never {},
-            never = report_losses(&paths, peer, &connection) => match never {},
+            never = complete_handshake(&mux, &peer, &connection) => match never {},
+            never = follow(paths, &peer, &connection, route) => match never {},
+            never = report_losses(paths, peer, &connection) => match never {},
             () = paths.wait_for_sustained_path_loss(&peer, path_loss_timeout) => phrases::PATH_LOST,
             () = paths.wait_for_sustained_departure(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => phrases::PEER_LEFT,
-            () = unanswered_goodbye(&paths, &peer, &connection) => phrases::PEER_LEFT,
+            () = unanswered_goodbye(paths, &peer, &connection) => phrases::PEER_LEFT,
             () = paths.wait_for_restart(&peer, process) => phrases::PEER_RESTARTED,
             () = paths.wait_for_removal(&peer) => phrases::PEER_REMOVED,
             () = paths.wait_for_expiry(&peer) => phrases::PASS_EXPIRED,
-            () = unheard(&paths, &peer, &connection) => phrases::UNHEARD,
+            () = unheard(paths, &peer, &connection) => phrases::UNHEARD,
         }
     }
+}
+
+/// Repeats the [last flight](crate::socket::last_flight) of a client's handshake until the peer has
+/// confirmed it.
+async fn complete_handshake(mux: &Mux, peer: &NodeId, connection: &Connection) -> Infallible {
+    if let Some(flight) = SessionInfo::of(connection).and_then(|session| session.last_flight) {
+        loop {
+            // The box keeps the timer out of the tasks of established connections.
+            Box::pin(sleep(FLIGHT_INTERVAL)).await;
+            mux.paths().wait_for_path(peer).await;
+
+            if connection.stats().frame_rx.handshake_done > 0 {
+                break;
+            }
+            flight.repeat(mux, connection.remote_address());
+        }
+        flight.discard();
+    }
+
+    std::future::pending().await
 }
 
 /// Restarts the flow of data after each change of the path, each outage and each pause.
@@ -109,10 +137,20 @@ async fn follow(
 
             resume_after_pauses(connection).await
         };
-        route = tokio::select! {
-            never = resuming => match never {},
-            route = paths.wait_for_change_or_recovery(peer, route) => route,
+
+        let changed = async {
+            let change = paths.next_change(peer);
+            if paths.route_to(peer) == route {
+                change.await;
+            }
         };
+        tokio::select! {
+            biased;
+            () = changed => {}
+            never = resuming => match never {},
+        }
+
+        route = paths.route_to(peer);
         has_changed = true;
     }
 }

@@ -89,15 +89,14 @@ fn a_route_that_changes_and_changes_back_is_noticed() {
     let select = |port| paths.set(&peer, CandidatePair::main(remote(port))).unwrap();
     select(1);
 
-    let route = paths.route_to(&peer);
-    let mut changed = pin!(paths.wait_for_change_or_recovery(&peer, route));
+    let mut changed = pin!(paths.next_change(&peer));
     assert_eq!(changed.as_mut().now_or_never(), None);
     select(1);
     assert_eq!(changed.as_mut().now_or_never(), None);
 
     select(2);
     select(1);
-    assert_eq!(changed.now_or_never(), Some(route));
+    assert_eq!(changed.now_or_never(), Some(()));
 }
 
 #[test]

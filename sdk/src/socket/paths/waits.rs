@@ -5,7 +5,7 @@ use std::time::Duration;
 use meetpoint_io::time::timeout;
 use meetpoint_proto::NodeId;
 
-use super::{Departure, PathTable, Route};
+use super::{Departure, PathTable};
 
 impl PathTable {
     /// Waits until `peer` has a path.
@@ -80,22 +80,13 @@ impl PathTable {
         }
     }
 
-    /// Waits until the route to `peer` differs from `from`, and returns the new route.
-    pub(crate) async fn wait_for_route_change(&self, peer: &NodeId, from: Option<Route>) -> Option<Route> {
-        self.wait_until(peer, || self.route_to(peer) != from).await;
-        self.route_to(peer)
-    }
+    /// Waits until the route to `peer` changes, even if it changes back, or responds again after a
+    /// silence. Changes count from this call on, not from the first poll.
+    pub(crate) fn next_change(&self, peer: &NodeId) -> impl Future<Output = ()> {
+        let state = || (self.route_to(peer), self.recoveries(peer));
+        let before = state();
 
-    /// Like [`PathTable::wait_for_route_change`], but also returns if the same route responds again
-    /// after a silence, or if it has changed and changed back.
-    pub(crate) async fn wait_for_change_or_recovery(
-        &self,
-        peer: &NodeId,
-        from: Option<Route>,
-    ) -> Option<Route> {
-        let recoveries = self.recoveries(peer);
-        self.wait_until(peer, || self.route_to(peer) != from || self.recoveries(peer) != recoveries).await;
-        self.route_to(peer)
+        self.wait_until(peer, move || state() != before)
     }
 
     /// Waits until `condition` holds, reevaluating it whenever the entry of `peer` changes.
