@@ -127,12 +127,12 @@ impl Signals {
         self.extra_window.fetch_add(PROBE_BYTES, Relaxed);
     }
 
-    /// Returns whether QUIC's round-trip estimate is still inflated by an outage.
+    /// Returns whether QUIC's round-trip estimate needs more samples after an outage or overload.
     pub(super) fn is_rtt_inflated(&self) -> bool {
         self.is_rtt_inflated.load(Relaxed)
     }
 
-    /// Waits until an outage or a pause has inflated the round-trip estimate. For one task only.
+    /// Waits until the round-trip estimate is inflated. For one task only.
     pub(super) async fn rtt_inflated(&self) {
         loop {
             self.rtt_inflated.notified().await;
@@ -273,7 +273,8 @@ impl Controller for PathController {
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest: Option<u64>) {
-        if in_flight == 0 && app_limited {
+        let is_idle = in_flight == 0 && app_limited;
+        if is_idle {
             self.signals.delivery.on_idle();
         }
 
@@ -281,7 +282,9 @@ impl Controller for PathController {
         self.handshake.on_end_acks(in_flight);
         self.stale_rtt.on_end_acks(now);
 
-        let is_inflated = self.stale_rtt.is_inflated();
+        // A transfer gets enough samples without probes, so only an idle connection starts probing.
+        let may_probe = is_idle || self.signals.is_rtt_inflated();
+        let is_inflated = self.stale_rtt.is_inflated() || (may_probe && self.stale_rtt.is_outdated());
         if !self.signals.is_rtt_inflated.swap(is_inflated, Relaxed) && is_inflated {
             self.signals.rtt_inflated.notify_one();
         }

@@ -6,6 +6,9 @@
 //! very slow until dozens of new samples had corrected the estimate. While the estimate recovers,
 //! this module restores the sending rate by inflating the congestion window by the same factor as
 //! the estimate.
+//!
+//! A period of overload inflates the estimate gradually instead. That does not slow down a transfer
+//! for long, but a connection that rarely sends would wait for seconds after its next lost packet.
 
 use web_time::{Duration, Instant};
 
@@ -15,6 +18,10 @@ const STALE_FACTOR: u32 = 8;
 const STALE_MARGIN: Duration = Duration::from_secs(1);
 /// The shortest round trip that the scaling assumes, since the new path may be slower than the old.
 const MIN_ASSUMED_RTT: Duration = Duration::from_millis(100);
+/// An estimate is outdated if it exceeds twice the latest sample by this much.
+const OUTDATED_MARGIN: Duration = Duration::from_millis(100);
+/// While samples are longer, the overload may not be over, and probes would add to it.
+const MAX_RECOVERED_RTT: Duration = Duration::from_millis(250);
 /// The largest scaled window. quinn stops pacing at 4 GiB.
 const MAX_SCALED_WINDOW: u64 = 1 << 31;
 
@@ -23,6 +30,7 @@ pub(super) struct StaleRtt {
     /// When the newest packet in the current acknowledgement was sent, and quinn's estimate before it.
     pending: Option<(Instant, Duration)>,
     inflated: Option<Inflated>,
+    is_outdated: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +53,8 @@ impl StaleRtt {
         let sample = now - sent;
         let known = self.inflated.map_or(estimate, |inflated| inflated.actual);
         let is_stale = sample > known * STALE_FACTOR + STALE_MARGIN;
+
+        self.is_outdated = sample < MAX_RECOVERED_RTT && estimate > sample * 2 + OUTDATED_MARGIN;
         if !is_stale && self.inflated.is_none() {
             return;
         }
@@ -64,6 +74,11 @@ impl StaleRtt {
 
     pub(super) fn is_inflated(&self) -> bool {
         self.inflated.is_some()
+    }
+
+    /// Returns whether the estimate is far above the latest sample, and the path is fast again.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.is_outdated
     }
 
     /// Returns the window with which quinn sends `window` bytes per actual round trip.
@@ -113,6 +128,21 @@ mod tests {
         assert_eq!(factors[..2], [100, 87]);
         assert!(factors.is_sorted_by(|earlier, later| earlier >= later));
         assert_eq!(factors[40], 1);
+    }
+
+    #[test]
+    fn an_estimate_that_overload_has_raised_is_outdated_once_the_path_is_fast_again() {
+        let sent = crate::clock::now();
+        let is_outdated = |estimate_ms, sample_ms| {
+            let mut stale = StaleRtt::default();
+            stale.on_ack(sent, Duration::from_millis(estimate_ms));
+            stale.on_end_acks(sent + Duration::from_millis(sample_ms));
+            (stale.is_outdated(), stale.scale(1))
+        };
+
+        assert_eq!(is_outdated(1_500, 50), (true, 1));
+        assert_eq!(is_outdated(1_500, 400), (false, 1));
+        assert_eq!(is_outdated(30, 1), (false, 1));
     }
 
     #[test]
