@@ -42,6 +42,12 @@ impl TokenBucket {
         Some(std::mem::take(&mut self.dropped))
     }
 
+    /// Returns the time at which a token is available, which is `now` unless the bucket is empty.
+    #[must_use]
+    pub fn available_at(&self, now: Instant) -> Instant {
+        now + (self.full_after_one_more(now) - now).saturating_sub(self.interval * self.burst)
+    }
+
     /// When the bucket would be full again if one more token were taken now.
     fn full_after_one_more(&self, now: Instant) -> Instant {
         self.full_at.map_or(now, |full_at| full_at.max(now)) + self.interval

@@ -49,7 +49,6 @@ pub(crate) enum PathActivity {
 #[derive(Debug, Default)]
 struct Burst {
     seen: PacketCounts,
-    total: PacketCounts,
     quiet: u32,
     unheard: u32,
     /// The count of received packets when the peer was last unheard.
@@ -75,9 +74,7 @@ impl Usage {
         self.bursts.retain(|peer, _| flows.contains_key(peer));
         let mut told = Vec::new();
         for (peer, flow) in flows.iter() {
-            // The packet that began the burst is counted already.
-            let seen = PacketCounts { sent: flow.sent.saturating_sub(1), ..*flow };
-            let burst = self.bursts.get_or_insert(*peer, Burst { seen, ..Burst::default() });
+            let burst = self.bursts.get_or_default(*peer);
             if burst.unheard > 0 && burst.unheard_at == Some(flow.received) {
                 told.push((*peer, PathActivity::StillUnheard));
             }
@@ -103,7 +100,6 @@ impl Burst {
         let sent = flow.sent.saturating_sub(self.seen.sent);
         let received = flow.received.saturating_sub(self.seen.received);
         self.seen = flow;
-        (self.total.sent, self.total.received) = (self.total.sent + sent, self.total.received + received);
         self.quiet = if sent + received == 0 { self.quiet + 1 } else { 0 };
         self.unheard = match (sent, received) {
             (_, 1..) => 0,
@@ -122,8 +118,8 @@ impl Burst {
         if self.quiet == PAUSE_TICKS && self.told.is_some() {
             return Some(PathActivity::Paused);
         }
-        let is_data = self.total.sent > MAX_KEEPALIVE_PACKETS.sent
-            || self.total.received > MAX_KEEPALIVE_PACKETS.received;
+        let is_data =
+            flow.sent > MAX_KEEPALIVE_PACKETS.sent || flow.received > MAX_KEEPALIVE_PACKETS.received;
         if is_data && sent + received > 0 && self.told.is_none() {
             self.told = Some(0);
             return Some(PathActivity::Busy);
@@ -166,8 +162,7 @@ mod tests {
         ];
         for (number, (readings, expect)) in cases.iter().enumerate() {
             let peer = NodeId::from_bytes([1; 32]);
-            // Counted before the watch began.
-            let mut flow = PacketCounts { sent: 1_000, received: 900, has_data: false };
+            let mut flow = PacketCounts::default();
             let mut usage = Usage::default();
             let mut told = Vec::new();
             for (at, (sent, received)) in readings.iter().enumerate() {

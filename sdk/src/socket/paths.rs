@@ -76,7 +76,7 @@ pub(crate) enum PathError {
 /// PING and an ACK frame is shorter.
 const MIN_DATA_PACKET_LEN: usize = 64;
 
-/// A peer's packet counts since it was added to the table.
+/// A peer's packet counts since its path was last quiet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct PacketCounts {
     pub(crate) sent: u64,
@@ -423,6 +423,8 @@ impl PathTable {
     pub(crate) fn unwatch(&self, peer: &NodeId) {
         self.watched.lock().remove(peer);
         if let Some(peer) = self.table.read().peers.get(&SyntheticAddr::of(peer)) {
+            peer.sent.store(0, Ordering::Relaxed);
+            peer.received.store(0, Ordering::Relaxed);
             peer.has_data.store(false, Ordering::Relaxed);
             peer.is_watched.store(false, Ordering::Relaxed);
         }

@@ -100,26 +100,17 @@ impl Broker {
             .filter(|addr| !is_local(addr) && !node.addresses.observed().any(|known| known == **addr));
         candidates.extend(public_hosts.map(host));
 
-        let recipient_ips = || {
-            recipient
-                .addresses
-                .observed_or_claimed()
-                .map(|addr| addr.ip())
-                .chain(recipient.identity.page_ip())
-        };
-        let is_same_site = node
-            .addresses
-            .observed_or_claimed()
-            .any(|own| recipient_ips().any(|other| same_site(own.ip(), other)));
+        let is_same_site = site_ips(node).any(|own| site_ips(recipient).any(|other| same_site(own, other)));
         let is_page_inside = recipient.identity.page_ip().is_some_and(|ip| !addr::is_public(ip));
         let is_private_pair = node.identity.has_private_source() && recipient.identity.has_private_source();
 
+        let has_other_address = !candidates.is_empty() || node.relays.has_allocation();
         // A new member's first observation is imminent, and is worth waiting for.
-        let is_ready =
-            !candidates.is_empty() || (is_private_pair && !node.classification.awaits_first_class());
-        if (is_same_site || is_page_inside || is_private_pair) && is_ready {
+        let is_enough = (is_same_site || is_private_pair) && !node.classification.awaits_first_class();
+
+        if is_enough || (has_other_address && (is_same_site || is_page_inside || is_private_pair)) {
             candidates.extend(local_hosts.map(host));
-        } else if !candidates.is_empty() || node.relays.has_allocation() {
+        } else if has_other_address {
             // The recipient may not have a route to these addresses, so they are not enough to
             // justify an introduction. Add them only if the node also has another candidate or a
             // relay.
@@ -148,6 +139,15 @@ impl Broker {
         let is_listed = |ip: IpAddr| self.private_networks.iter().any(|network| network.contains(&ip));
         is_listed(ip) && own_ips.any(is_listed)
     }
+}
+
+/// Returns the addresses at which the server sees a node. If it has seen no UDP packet, the control
+/// connection still reveals the node's site.
+fn site_ips(node: &Presence) -> impl Iterator<Item = IpAddr> {
+    let mut observed = node.addresses.observed_or_claimed().map(|addr| addr.ip()).peekable();
+    let fallback = if observed.peek().is_none() { node.identity.public_source() } else { None };
+
+    observed.chain(fallback).chain(node.identity.page_ip())
 }
 
 /// Returns whether two private addresses are likely to be in the same network.

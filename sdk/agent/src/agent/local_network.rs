@@ -116,6 +116,7 @@ impl Agent {
 
     /// Handles a NAT rebinding, which gives the node a new external address.
     pub(super) fn on_nat_rebinding(&mut self, now: Instant) {
+        self.control.on_nat_rebinding(&mut self.env, now);
         self.migrate_allocations(now);
         for peer in self.peers_to_reintroduce() {
             self.feed_path(now, peer, path::Input::Rebound);

@@ -93,9 +93,7 @@ impl Agent {
         }
 
         self.unlist(id, silent);
-        if silent {
-            self.repeat_requests_for(now, id);
-        }
+        self.repeat_requests_for(now, id);
     }
 
     /// Removes a peer from the list, and reports that it is offline.

@@ -53,7 +53,7 @@ impl Agent {
         self.control.set_urgency(&mut self.env, now, urgency);
     }
 
-    /// Repeats the requests for a peer that has lost its control connection during an introduction.
+    /// Repeats the requests for a peer that has left the server during an introduction.
     /// The peer may never have received the ticket, and may return with other addresses.
     pub(super) fn repeat_requests_for(&mut self, now: Instant, id: NodeId) {
         let Some(peer) = self.peers.get(&id) else { return };

@@ -167,6 +167,18 @@ impl Control {
         }
     }
 
+    /// Requires a prompt message from the server, because the NAT may have forgotten the connection
+    /// too. A response to STUN does not show that it has survived.
+    pub(crate) fn on_nat_rebinding(&mut self, env: &mut Env, now: Instant) {
+        self.probe(env, now);
+
+        if let State::Member(presence) = &mut self.state
+            && presence.outstanding.ping.is_some()
+        {
+            presence.mark_suspect(now);
+        }
+    }
+
     /// Records that the machine to which the control connection leads has responded to STUN.
     pub(crate) fn machine_responded(&mut self) {
         if let State::Member(presence) = &mut self.state {

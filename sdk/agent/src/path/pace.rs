@@ -6,17 +6,20 @@
 
 use std::net::SocketAddr;
 
-use meetpoint_proto::rate::FixedWindow;
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::{SortedMap, SortedSet};
 use web_time::{Duration, Instant};
 
 /// Shortest time between two checks to one address. RFC 8445, section 14.2 has 50 ms between any two of a checklist
 /// by default and allows 5 ms.
 pub(super) const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// The span over which checks to one address are counted.
-const RATE_WINDOW: Duration = Duration::from_secs(10);
-/// Checks to one address within [`RATE_WINDOW`]: those of two tickets.
-const MAX_CHECKS_PER_WINDOW: u32 = 48;
+/// The number of checks to one address that may be sent in a burst: those of two tickets.
+const MAX_BURST: u32 = 48;
+/// The time between further checks. The allowance returns gradually, so that a node which has used
+/// it up during an outage still notices promptly when the outage is over.
+const SUSTAINED_INTERVAL: Duration = Duration::from_millis(250);
+/// The time after which a quiet address has its whole allowance again.
+const REFILL_TIME: Duration = SUSTAINED_INTERVAL.saturating_mul(MAX_BURST);
 /// Addresses remembered; the one that was quiet for longest is forgotten first.
 const MAX_TARGETS: usize = 4_096;
 
@@ -24,7 +27,7 @@ const MAX_TARGETS: usize = 4_096;
 #[derive(Debug)]
 struct Target {
     last_check: Instant,
-    checks: FixedWindow,
+    checks: TokenBucket,
 }
 
 /// Limits the rate of checks to each address.
@@ -37,9 +40,9 @@ pub(super) struct Pacer {
 }
 
 impl Pacer {
-    /// Returns whether the address has received all the checks that the current window allows.
+    /// Returns whether the address has used up its allowance.
     pub(super) fn is_exhausted(&self, now: Instant, to: SocketAddr) -> bool {
-        self.targets.get(&to).is_some_and(|target| target.checks.clone().take(now).is_err())
+        self.targets.get(&to).is_some_and(|target| now < target.checks.available_at(now))
     }
 
     /// Takes one check out of the address's budget.
@@ -48,22 +51,23 @@ impl Pacer {
     /// The earliest time to try again.
     pub(super) fn take(&mut self, now: Instant, to: SocketAddr) -> Result<(), Instant> {
         if let Some(target) = self.targets.get_mut(&to) {
-            target.checks.advance(now);
-            if now < target.last_check + MIN_CHECK_INTERVAL {
-                return Err(target.last_check + MIN_CHECK_INTERVAL);
+            let allowed_at = target.checks.available_at(now).max(target.last_check + MIN_CHECK_INTERVAL);
+            if now < allowed_at {
+                return Err(allowed_at);
             }
-            target.checks.take(now)?;
+
+            target.checks.pass(now);
             self.by_age.remove(&(target.last_check, to));
             target.last_check = now;
         } else {
             while let Some(&(last_check, oldest)) = self.by_age.first()
-                && (last_check + RATE_WINDOW < now || self.targets.len() >= MAX_TARGETS + self.extra_capacity)
+                && (last_check + REFILL_TIME < now || self.targets.len() >= MAX_TARGETS + self.extra_capacity)
             {
                 self.by_age.pop_first();
                 self.targets.remove(&oldest);
             }
-            let mut checks = FixedWindow::new(MAX_CHECKS_PER_WINDOW, RATE_WINDOW);
-            checks.take(now)?;
+            let mut checks = TokenBucket::new(MAX_BURST, SUSTAINED_INTERVAL);
+            checks.pass(now);
             self.targets.insert(to, Target { last_check: now, checks });
         }
         self.by_age.insert((now, to));
@@ -81,21 +85,20 @@ mod tests {
     }
 
     #[test]
-    fn one_address_is_paced_and_counted() {
+    fn an_address_gets_a_burst_and_then_a_steady_rate() {
         let start = start_of_time();
         let mut pacer = Pacer::default();
-        let mut sent = 0;
-        for ms in 0..10_000 {
-            let now = start + Duration::from_millis(ms);
-            match pacer.take(now, addr(1)) {
-                Ok(()) => sent += 1,
-                Err(again) => assert!(again > now, "asking again at the time given can succeed"),
-            }
-        }
-        assert_eq!(sent, MAX_CHECKS_PER_WINDOW);
-        assert!(pacer.take(start + RATE_WINDOW, addr(1)).is_ok());
-        assert!(pacer.take(start + RATE_WINDOW, addr(2)).is_ok(), "each address has its own budget");
-        assert_eq!(pacer.take(start + RATE_WINDOW, addr(2)), Err(start + RATE_WINDOW + MIN_CHECK_INTERVAL));
+
+        let times = (0..10_000).map(|ms| start + Duration::from_millis(ms));
+        let sent: Vec<Instant> = times.filter(|now| pacer.take(*now, addr(1)).is_ok()).collect();
+        assert_eq!(sent.len(), 48 + 39);
+
+        let allowed_gaps = MIN_CHECK_INTERVAL..=SUSTAINED_INTERVAL;
+        assert!(sent.windows(2).all(|pair| allowed_gaps.contains(&(pair[1] - pair[0]))));
+
+        let last = sent[sent.len() - 1];
+        assert_eq!(pacer.take(last, addr(1)), Err(last + SUSTAINED_INTERVAL));
+        assert!(pacer.take(last, addr(2)).is_ok(), "each address has its own allowance");
     }
 
     #[test]
@@ -107,7 +110,7 @@ mod tests {
         }
         assert_eq!((pacer.targets.len(), pacer.by_age.len()), (MAX_TARGETS, MAX_TARGETS));
 
-        assert!(pacer.take(start + 2 * RATE_WINDOW, addr(0)).is_ok());
+        assert!(pacer.take(start + 2 * REFILL_TIME, addr(0)).is_ok());
         assert_eq!(pacer.targets.len(), 1, "expired entries are freed");
     }
 }

@@ -44,6 +44,9 @@ const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_RETRY_INTERVAL: Duration = Duration::from_millis(2_400);
 /// A longer round trip usually means that a link or a node is overloaded.
 const SLOW_RTT: Duration = Duration::from_millis(300);
+/// A response that is this many times faster than the slowest recent one shows that a stall is
+/// over.
+const MAX_RTT_SPREAD: u32 = 16;
 /// The number of consecutive unanswered checks after which a pair is dropped. Reaching this limit
 /// usually takes five seconds. With 25% loss in each direction, a false positive occurs once every
 /// few hours.
@@ -361,7 +364,8 @@ impl Pairs {
         self.rate_relay(now, response);
         self.update_pair(response, kind);
         if self.selected.is_none_or(|selected| selected == pair) {
-            self.peak_rtt = response.rtt.clamp(self.peak_rtt * 3 / 4, MAX_RETRY_INTERVAL);
+            let decayed = (self.peak_rtt * 3 / 4).min(response.rtt * MAX_RTT_SPREAD);
+            self.peak_rtt = response.rtt.clamp(decayed, MAX_RETRY_INTERVAL);
         }
 
         let interval = self.consent_interval(now, response);

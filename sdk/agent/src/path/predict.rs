@@ -89,6 +89,10 @@ impl PathAgent {
                 punch.mark_relay_only(&pairs);
             }
         }
+        if lacks_udp(introduced) && !has_neighbours {
+            punch.expects_relay = true;
+        }
+
         let counts = |behavior: NatBehavior| matches!(behavior.allocator, Some(Allocator::Sequential { .. }));
         punch.has_sequential_ports = own.is_some_and(counts);
         open_nats(cx, punch, start, introduced);
@@ -162,6 +166,12 @@ impl PathAgent {
         punch.guess(guesses);
         self.push(Output::OpenSockets { first, count, ipv6: false });
     }
+}
+
+/// Returns whether one of the nodes cannot reach the server over UDP. Its peer is then unlikely to
+/// be reachable either, and the node requests an upgrade itself as soon as its UDP works again.
+fn lacks_udp(introduced: &TicketParams) -> bool {
+    [introduced.own, introduced.peer].iter().flatten().any(|behavior| behavior.udp_blocked)
 }
 
 /// True if early packets confuse this NAT.

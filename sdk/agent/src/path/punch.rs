@@ -126,6 +126,8 @@ pub(super) struct Punch {
     is_starvation_reported: bool,
     /// Whether the known NAT behaviors rule out a direct path.
     pub(super) is_relay_only: bool,
+    /// Whether a direct path is so unlikely that the ticket ends soon after a relayed pair works.
+    pub(super) expects_relay: bool,
     /// The targets that still need an *opener*: a low-TTL check that creates a mapping on this
     /// node's NAT but expires before reaching the peer's NAT.
     openers: VecDeque<CandidatePair>,
@@ -164,6 +166,7 @@ impl Punch {
             has_waited: false,
             is_starvation_reported: false,
             is_relay_only: false,
+            expects_relay: false,
             openers: VecDeque::new(),
             opens_at: start,
             deferred: Vec::new(),
@@ -187,6 +190,7 @@ impl Punch {
     /// once each if the path is idle.
     pub(super) fn mark_relay_only(&mut self, blocked: &[CandidatePair]) {
         self.is_relay_only = true;
+        self.expects_relay = true;
 
         for pair in blocked {
             if let Some(target) = self.targets.get_mut(pair) {
@@ -434,7 +438,7 @@ impl Punch {
         }
         self.due.set(pair, None);
 
-        if kind == PathKind::Relayed && self.is_relay_only {
+        if kind == PathKind::Relayed && self.expects_relay {
             self.end_early(now + RELAYED_SETTLE_TIMEOUT);
         }
 

@@ -70,7 +70,7 @@ impl PathAgent {
         }
 
         self.is_relay_only = punch.is_relay_only;
-        self.is_cheap_to_punch = matches!(punch.plan, Plan::Checks);
+        self.is_cheap_to_punch = punch.plan == Plan::Checks && !punch.expects_relay;
         self.is_strict =
             introduced.peer.and_then(|nat| nat.filtering) == Some(Filtering::AddressAndPortDependent);
 

@@ -236,6 +236,9 @@ impl PathAgent {
                 // The peer may have had a reason: if it is this node's NAT, only the server can tell.
                 self.push(Output::Observe { since: Some(since) });
                 if cause == Cause::Reused {
+                    // Earlier congestion must not delay a new connection to a peer that has since
+                    // released the path.
+                    self.doubts.allow_next(now);
                     self.doubt(now);
                 }
             }

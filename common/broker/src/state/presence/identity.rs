@@ -21,7 +21,8 @@ pub(crate) struct Identity {
     local_ip: IpAddr,
     page_ip: Option<IpAddr>,
     is_inside: bool,
-    has_private_source: bool,
+    /// The source address of the control connection, if it is known.
+    source: Option<IpAddr>,
 }
 
 /// The information that a node reports about its own network, as input for the admission table.
@@ -46,7 +47,7 @@ impl Identity {
             local_ip: hello.local_ip,
             page_ip: hello.page.then_some(source),
             is_inside: is_inside(hello.local_ip, source),
-            has_private_source: !addr::is_public(source),
+            source: Some(source),
         }
     }
 
@@ -62,7 +63,7 @@ impl Identity {
             local_ip: record.local_ip,
             page_ip: if record.page { source } else { None },
             is_inside: source.is_some_and(|source| is_inside(record.local_ip, source)),
-            has_private_source: source.is_some_and(|source| !addr::is_public(source)),
+            source,
         }
     }
 
@@ -78,7 +79,7 @@ impl Identity {
             local_ip: source,
             page_ip: None,
             is_inside: false,
-            has_private_source: false,
+            source: None,
         }
     }
 
@@ -157,7 +158,12 @@ impl Identity {
 
     /// Returns whether a private cluster would admit the node, although a NAT may be in between.
     pub(crate) fn has_private_source(&self) -> bool {
-        self.has_private_source
+        self.source.is_some_and(|source| !addr::is_public(source))
+    }
+
+    /// Returns the source address of the control connection if it is public.
+    pub(crate) fn public_source(&self) -> Option<IpAddr> {
+        self.source.filter(|source| addr::is_public(*source))
     }
 }
 

@@ -108,6 +108,9 @@ fn a_hub_keeps_a_congested_stream_while_its_peers_respond() {
     let mut world = hub(RESTRICTED, &[0], DEVICES);
     for tenths in 1..=15 {
         world.congest_streams(0, Duration::from_millis(100) * tenths);
+        for device in 2..world.nodes.len() {
+            world.input(0, Input::Busy { peer: world.nodes[device].id });
+        }
         pause_ms(&mut world, 1_000);
     }
 

@@ -22,8 +22,8 @@ const RECOVERY_TIME: Duration = Duration::from_secs(5);
 pub(super) const IMPROVEMENT_TIME: Duration = Duration::from_secs(30);
 /// How long an idle node may need to return after a fault: a keepalive, and a whole backoff.
 pub(super) const RETURN_TIME: Duration = Duration::from_secs(75);
-/// How long the last flight of a handshake may be on its way after `connect` has returned.
-const LAST_FLIGHT_TIME: Duration = Duration::from_millis(250);
+/// The longest time between two keepalives of an idle path.
+const MAX_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(25);
 /// How long a hub is busy after all of its peers have connected concurrently.
 const RUSH_TIME: Duration = Duration::from_secs(15);
 /// A node has passed its first check if it has been undisturbed for this long.
@@ -73,19 +73,13 @@ impl Pair<'_> {
             && oracle::direct(middlebox(a), middlebox(b))
     }
 
-    /// G4: returns whether a connection that was opened at `opened` must be direct some time after the
-    /// last fault.
-    pub(super) fn must_end_up_direct(&self, opened: Duration) -> bool {
+    /// G4: returns whether a connection must be direct some time after the last fault.
+    pub(super) fn must_end_up_direct(&self) -> bool {
         // Known fault: if a packet arrives too early, Linux moves the mapping to another port, and
         // each further attempt keeps it there. Only the first attempt avoids that reliably.
         let may_be_moved = self.has_moving_port() && self.faults().next().is_some();
 
-        // Known fault: if the last flight of the handshake is lost, the peer ignores all data. That
-        // looks like a firewall which blocks QUIC, so the nodes avoid UDP for a minute.
-        let handshake = opened.saturating_sub(LAST_FLIGHT_TIME)..opened + LAST_FLIGHT_TIME;
-        let may_avoid_udp = self.faults().any(|fault| handshake.contains(&fault.span().start));
-
-        self.must_be_direct() && !may_be_moved && !may_avoid_udp
+        self.must_be_direct() && !may_be_moved
     }
 
     fn has_moving_port(&self) -> bool {
@@ -106,7 +100,11 @@ impl Pair<'_> {
     }
 
     fn has_good_network(&self) -> bool {
-        self.plan.loss_permille <= 10 && self.groups().iter().all(|group| group.one_way_ms <= 25)
+        // Among the many requests of a crowd, some would be lost several times in a row.
+        let max_loss_permille = if self.is_in_crowd() { 0 } else { 10 };
+
+        self.plan.loss_permille <= max_loss_permille
+            && self.groups().iter().all(|group| group.one_way_ms <= 25)
     }
 
     fn has_capacity(&self) -> bool {
@@ -163,18 +161,22 @@ impl Pair<'_> {
 
         for cut in self.interruptions(opened) {
             if cut.start <= deadline {
-                // Known fault: QUIC only repeats the last flight of a handshake on its own timer, which doubles.
-                let hits_handshake = cut.start < opened + LAST_FLIGHT_TIME;
-                let backoff = if hits_handshake {
-                    cut.end.saturating_sub(opened) + RECOVERY_TIME
-                } else {
-                    Duration::ZERO
-                };
                 let rush_left = (opened + rush_time).saturating_sub(cut.start).min(rush_time);
-                deadline = deadline.max(cut.end + backoff + rush_left);
+                deadline = deadline.max(cut.end + rush_left);
             }
         }
         deadline + self.known_delay(sent)
+    }
+
+    /// G3: returns how much longer a response may take on a path that counts as idle. If the peer's
+    /// address has changed without its knowledge, only its next keepalive reveals that.
+    pub(super) fn idle_delay(&self, sent: Duration) -> Duration {
+        let span = sent..sent + RECOVERY_TIME;
+        let has_moved =
+            |fault: &Fault| fault.kind.is_instant() && overlaps(&fault.span(), MAX_KEEPALIVE_INTERVAL, &span);
+
+        let mut faults = self.faults().filter(|fault| concerns(self.plan, fault, self.nodes[1]));
+        if faults.any(has_moved) { MAX_KEEPALIVE_INTERVAL } else { Duration::ZERO }
     }
 
     /// Known fault: returns whether a hub may lose paths because it is short of bandwidth, or because
@@ -205,8 +207,8 @@ impl Pair<'_> {
             return 2 * RECOVERY_TIME;
         }
 
-        // Known fault: if a new address has silently broken the control channel, a node only notices
-        // that after it has noticed another fault.
+        // If a node has a new address and nothing reaches it, only its own next check can reveal
+        // that.
         let needs_two_steps = !instant.is_empty() && instant.len() + lasting.len() > 1;
 
         // Known fault: behind a NAT that moves its ports, the first attempt to restore a path can fail.

@@ -44,7 +44,11 @@ async fn exchange(link: &Link, len: usize, interval: Duration) -> io::Result<()>
 
         let pair = stage.pair(link.context.index, link.peer);
         if pair.must_connect() && pair.is_unhurried() {
-            let deadline = pair.response_deadline(link.opened_at, sent_at);
+            let mut deadline = pair.response_deadline(link.opened_at, sent_at);
+            if interval > Duration::from_millis(MAX_BUSY_INTERVAL_MS) {
+                deadline += pair.idle_delay(sent_at);
+            }
+
             if let Some(delay) = stage.now().checked_sub(deadline) {
                 link.context.violate(
                     "data resumes too late",
@@ -63,11 +67,7 @@ fn check_path(link: &Link) {
     let has_had_time = stage.now() > link.opened_at + IMPROVEMENT_TIME && !link.context.is_stopping();
 
     let kind = link.connection.path().borrow().kind;
-    if has_had_time
-        && pair.must_end_up_direct(link.opened_at)
-        && pair.is_unhurried()
-        && kind != PathKind::Direct
-    {
+    if has_had_time && pair.must_end_up_direct() && pair.is_unhurried() && kind != PathKind::Direct {
         link.context.violate("a connection stays on the relay", format_args!("to node {}", link.peer));
     }
 }
