@@ -223,7 +223,7 @@ pub enum Allocator {
 /// An estimate of the number of NATs between a node and the internet.
 ///
 /// The estimate is derived from the addresses of the routers on the path to the server. These
-/// addresses cannot be verified, so it should only be used for diagnostics.
+/// addresses cannot be verified, so the estimate is only a hint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NatDepth {
     /// An upper bound on the number of NATs, and on the number of hops to the farthest one. This is

@@ -38,7 +38,9 @@ use crate::network::{EffectiveNetwork, Evidence, NatBehavior, NetworkClass};
 pub use self::digest::FrameDigest;
 pub use self::early_join::{EARLY_JOIN_HEADER, EarlyJoin};
 pub use self::handshake::{Challenge, Hello, Pass, Profile, ProfileError, Proof, Welcome};
-pub use self::introduction::{Candidate, CandidateKind, Introduction, PortWindow};
+pub use self::introduction::{
+    Candidate, CandidateKind, Introduction, MAX_BURST_SKEW, PortWindow, burst_skew,
+};
 pub use self::lease::{
     DECISION_LIFE_MS, LEASE_TTL_MS, LeaseAnswer, LeaseOperation, LeaseRequest, LeaseState,
     MAX_DECISION_BYTES, MAX_DECISIONS_AT_ONCE, MAX_FORGOTTEN, MAX_LEASE_REQUESTS, MAX_LEASE_STATE_BYTES,

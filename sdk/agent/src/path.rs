@@ -38,8 +38,8 @@
 //!   never exceeded.
 //! * The node ignores checks that are not authenticated with a ticket's key. A response must match
 //!   a check this node sent and arrive on the same pair.
-//! * Port guessing is limited to the IP address and port range in the ticket, and runs for only one
-//!   ticket at a time.
+//! * Port guessing is limited to the IP address and port range in the ticket, and all tickets
+//!   share the limits in [`guess_pace`] and [`sockets`].
 
 mod black_hole;
 mod checks;
@@ -47,7 +47,10 @@ mod context;
 mod data_channel;
 mod detours;
 mod doubts;
+mod guess_pace;
 mod guesses;
+mod guessing;
+mod history;
 mod keys;
 mod pace;
 mod pairs;
@@ -213,7 +216,7 @@ pub(crate) enum Output {
     /// a first check has just been sent, so a handshake packet cannot disturb the peer's NAT.
     Bind { pair: CandidatePair, allows_head_start: bool },
     /// Open `count` extra sockets for port guessing, after closing any unused sockets from earlier
-    /// attempts. If `count` is zero, the guesses are sent from the main socket.
+    /// attempts.
     OpenSockets { first: u16, count: u16, ipv6: bool },
     /// Open, connect or close a data channel.
     DataChannel { id: DataChannelId, command: DataChannelCommand },
@@ -258,7 +261,7 @@ pub(crate) enum Output {
     Outcome { ticket: TicketId, outcome: TicketOutcome, rtt: Option<Duration> },
     /// A ticket has finished. The plan is included for use in error messages.
     TicketEnded { ticket: TicketId, plan: Plan },
-    /// A ticket is about to expire without a path, after waiting for its turn to guess ports.
+    /// A ticket is about to expire without a path, and without its share of port guesses.
     Starved(TicketId),
     /// This node's NAT assigns ports sequentially, and the last known port is now out of date.
     PortsUsed,

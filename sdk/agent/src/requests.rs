@@ -125,6 +125,11 @@ impl Requests {
         self.open.is_empty()
     }
 
+    /// Returns the number of unfinished requests that were sent recently.
+    pub(crate) fn in_flight_count(&self) -> usize {
+        self.in_flight.len()
+    }
+
     /// Opens a request and gives its number on the wire.
     pub(crate) fn open(&mut self, now: Instant, purpose: Purpose, peer: String, wait: bool) -> u32 {
         loop {

@@ -135,6 +135,12 @@ impl Middlebox {
         self.public
     }
 
+    /// Returns the number of entries that Linux would have for flows without a response.
+    pub fn flow_count(&self, now: Duration) -> usize {
+        let sent = self.bindings.values().flat_map(|binding| binding.sent_to.values());
+        sent.chain(self.early.values()).filter(|at| now < **at + EARLY_LIFETIME).count()
+    }
+
     /// Whether a packet from inside to its own external address comes back in.
     pub fn has_hairpin(&self) -> bool {
         self.kind.hairpin

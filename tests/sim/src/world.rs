@@ -394,6 +394,11 @@ impl World {
         self.sites[site].middleboxes.iter_mut().for_each(Middlebox::rebind);
     }
 
+    /// Returns the number of flows that a site's first middlebox has seen recently.
+    pub fn flow_count(&self, site: usize) -> usize {
+        self.sites[site].middleboxes.first().map_or(0, |middlebox| middlebox.flow_count(self.now))
+    }
+
     /// A site gets another external address, number `host` of its network.
     pub fn move_middlebox(&mut self, site: usize, host: u8) {
         self.sites[site].resets += u32::from(self.external(site).is_some());

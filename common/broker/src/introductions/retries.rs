@@ -11,6 +11,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::wire::{MAX_BURST_SKEW, burst_skew};
 use meetpoint_proto::{Filtering, Mapping, NatBehavior, TicketId};
 
 use crate::Broker;
@@ -38,7 +39,10 @@ impl Broker {
 
     /// Reintroduces the nodes of a stalled ticket.
     pub(crate) fn retry(&mut self, now: Instant, ticket: TicketId) {
-        let Some((_, cause)) = self.plan_retry(ticket) else { return };
+        let Some((at, cause)) = self.plan_retry(ticket) else { return };
+        if now < at {
+            return self.timers.set(Timer::Retry(ticket), Some(at));
+        }
 
         // If a node is merely slow, another attempt would only add to its load.
         let has_lagged = |conn| self.has_lagged(now, conn, RETRY_DELAY);
@@ -85,6 +89,10 @@ impl Broker {
         let mut sides = [(requester, target), (target, requester)].into_iter();
         let (moved, _) =
             sides.find(|(node, peer)| record.moved != Some(node.node) && may_have_moved(node, peer))?;
+
+        // During a burst, the nodes deliberately wait longer before they send their first checks.
+        let attempts = requester.introductions.ticket_count().max(target.introductions.ticket_count());
+        let at = if burst_skew(attempts).is_zero() { at } else { at + MAX_BURST_SKEW };
 
         let is_last = record.moved.is_some();
         let at = if is_last { at + GUESSING_TIME } else { at };

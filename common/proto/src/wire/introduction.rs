@@ -1,6 +1,7 @@
 //! The introduction message, which gives a node the information that it needs to connect to a peer.
 
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -8,6 +9,24 @@ use super::CertificateText;
 use crate::access::Permit;
 use crate::id::{TicketId, TicketKey};
 use crate::network::NatBehavior;
+
+/// The upper bound of [`burst_skew`].
+pub const MAX_BURST_SKEW: Duration = Duration::from_millis(1_500);
+
+/// Returns how much later than its peer a node may handle an introduction, if this many attempts
+/// are in progress.
+///
+/// A node waits this much longer for a peer that has to send first. On Linux, one early packet
+/// moves the peer's mapping for all of its remaining attempts.
+#[must_use]
+pub fn burst_skew(attempts: usize) -> Duration {
+    /// A single pair can have this many tickets.
+    const PAIR_ATTEMPTS: usize = 4;
+    const SKEW_PER_ATTEMPT: Duration = Duration::from_millis(75);
+
+    let others = u32::try_from(attempts.saturating_sub(PAIR_ATTEMPTS)).unwrap_or(u32::MAX);
+    SKEW_PER_ATTEMPT.saturating_mul(others).min(MAX_BURST_SKEW)
+}
 
 /// Meet this peer, now. One side's half of a ticket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

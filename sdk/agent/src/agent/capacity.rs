@@ -49,6 +49,10 @@ impl Tickets {
         !self.active.is_empty()
     }
 
+    pub(super) fn active_count(&self) -> usize {
+        self.active.len()
+    }
+
     /// Returns the peer of an active ticket.
     pub(super) fn peer(&self, ticket: &TicketId) -> Option<NodeId> {
         self.active.get(ticket).map(|(peer, _)| *peer)
@@ -128,7 +132,7 @@ impl Agent {
         }
     }
 
-    /// Makes the requester try again, because a ticket has waited too long to guess ports.
+    /// Makes the requester try again, because a ticket has not had its share of port guesses.
     pub(super) fn on_ticket_starved(&mut self, now: Instant, ticket: TicketId) {
         let refusal = self.report_busy();
         self.decline(ticket, refusal.code);

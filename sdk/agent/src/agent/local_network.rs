@@ -44,7 +44,7 @@ impl Agent {
 
         self.nat.forget(&mut self.env);
         self.nat.review_mapping(&mut self.env, &self.network);
-        self.budget.sockets.network_changed();
+        self.budget.history.clear();
         self.survey.reset(&mut self.env);
 
         self.send_candidates();

@@ -334,6 +334,7 @@ impl Agent {
             network: &self.network,
             allocations: self.relays.allocations(),
             has_choice,
+            concurrent_attempts: self.tickets.active_count().max(self.requests.in_flight_count()),
             is_awaited: self.stranded.contains(&peer) || self.repairs.contains_key(&peer),
             is_observed: [false, true].map(|ipv6| self.nat.is_observed(ipv6)),
         };
@@ -387,7 +388,11 @@ impl Agent {
             PathOutput::Bind { pair, allows_head_start } => {
                 self.bind_channel(now, peer, pair, allows_head_start);
             }
-            PathOutput::OpenSockets { first, count, ipv6 } => self.open_sockets(first, count, ipv6),
+            PathOutput::OpenSockets { first, count, ipv6 } => {
+                // A process may only have enough file descriptors for one block of sockets.
+                self.close_sockets(now);
+                self.env.push(Output::OpenSockets { first, count, ipv6 });
+            }
             PathOutput::DataChannel { id, command } => {
                 self.env.push(Output::DataChannel { peer, id, command });
             }
@@ -470,7 +475,6 @@ impl Agent {
         }
 
         self.close_sockets(now);
-        self.update_socket_timer();
     }
 
     /// Sends a check or a check response on a candidate pair.
@@ -500,43 +504,19 @@ impl Agent {
         }
     }
 
-    /// Opens the extra sockets for port guessing.
-    ///
-    /// Unused sockets from earlier tickets are closed first, because a process only has enough file
-    /// descriptors for one ticket at a time.
-    fn open_sockets(&mut self, first: u16, count: u16, ipv6: bool) {
-        let reserved = (0..count).map(|offset| first.wrapping_add(offset)).collect();
-        if let Some(keep) = self.budget.sockets.close_unused(reserved) {
-            self.env.push(Output::CloseSockets { keep });
-        }
-        self.update_socket_timer();
-
-        if count > 0 {
-            self.env.push(Output::OpenSockets { first, count, ipv6 });
-        }
-    }
-
     /// Handles the driver's report that it has opened `count` of the requested sockets.
     pub(super) fn on_sockets_opened(&mut self, now: Instant, first: u16, count: u16) {
-        if let Some((peer, ticket)) = self.budget.sockets.guessing() {
+        for (ticket, peer) in self.budget.sockets.on_opened(first, count) {
             self.feed_path(now, peer, Input::SocketsOpened { ticket, first, count });
         }
     }
 
-    /// Updates the timer that closes the extra sockets after port guessing.
-    fn update_socket_timer(&mut self) {
-        self.timers.set(Timer::Sockets, self.budget.sockets.poll_timeout());
-    }
-
-    /// Closes unused extra sockets once port guessing no longer needs them.
+    /// Closes the extra sockets that neither port guessing nor a path needs.
     pub(super) fn close_sockets(&mut self, now: Instant) {
-        if !self.budget.sockets.may_close(now) {
-            return;
-        }
-
-        if let Some(keep) = self.budget.sockets.close_unused(SortedSet::default()) {
+        if let Some(keep) = self.budget.sockets.close_unused(now) {
             self.env.push(Output::CloseSockets { keep });
         }
+        self.timers.set(Timer::Sockets, self.budget.sockets.poll_timeout());
     }
 
     /// Closes the path to a peer that the application no longer uses and stops trying to restore

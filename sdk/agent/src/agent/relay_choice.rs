@@ -50,7 +50,7 @@ impl Agent {
             return;
         }
         let is_sequential = self.nat.is_sequential();
-        if self.budget.sockets.guessing().is_some() || (is_sequential && self.tickets.has_active()) {
+        if self.budget.is_guessing(now) || (is_sequential && self.tickets.has_active()) {
             return;
         }
         let has_socket = self.network.has_uplink(false) || self.network.has_uplink(true);

@@ -16,29 +16,36 @@ use crate::stun::{self, Datagram, TransactionId};
 /// What is known about the main socket's new flows in the current network.
 #[derive(Debug, Default)]
 pub(super) struct NewFlows {
-    /// The mapping of the most recent flow, if it differs from the observed one.
+    /// The most recent mapping that differs from the observed one.
     mapping: Option<SocketAddr>,
     /// The request that [`Nat::query_new_flow`] has sent.
     query: Option<TransactionId>,
 }
 
 impl Nat {
-    /// Returns the mapping that an early packet has caused, if new flows still use it.
+    /// Returns the mapping that an early packet has caused, which new flows probably use.
     pub(crate) fn moved_mapping(&self) -> Option<SocketAddr> {
         let can_move = match self.behavior {
             Some(behavior) => behavior.early_inbound == Some(true),
             None => self.new_flows.query.is_some(),
         };
 
-        if can_move { self.new_flows.mapping } else { None }
+        let observed = self.mapping(false);
+        let is_current = |moved: &SocketAddr| {
+            observed.is_none_or(|observed| observed.ip() == moved.ip() && observed != *moved)
+        };
+        if can_move { self.new_flows.mapping.filter(is_current) } else { None }
     }
 
     /// Records the mapping of a flow that the main socket has just started. Returns whether
     /// [`Self::moved_mapping`] has changed.
     pub(crate) fn record_new_flow(&mut self, mapped: SocketAddr) -> bool {
         let before = self.moved_mapping();
-        if let Some(observed) = self.mapping(false).filter(|observed| observed.ip() == mapped.ip()) {
-            self.new_flows.mapping = (mapped != observed).then_some(mapped);
+
+        // A pair that is verified again still has its old flow, so the observed port proves
+        // nothing. If the moved port is out of date, peers merely try it in vain.
+        if self.mapping(false).is_some_and(|observed| observed.ip() == mapped.ip() && observed != mapped) {
+            self.new_flows.mapping = Some(mapped);
         }
 
         self.moved_mapping() != before

@@ -90,7 +90,7 @@ impl PathAgent {
         }
 
         cx.counters.guesses_sent += 1;
-        let ttl = flow.is_opener.then(|| cx.budget.sockets.opener_ttl(&self.peer));
+        let ttl = if flow.is_opener { self.opener_ttl(ticket) } else { None };
         self.send_unpaced(now, cx, ticket, flow.pair, ttl);
     }
 
@@ -104,9 +104,12 @@ impl PathAgent {
         to: CandidatePair,
     ) {
         if cx.budget.direct.take(now, to.remote).is_ok() {
-            let ttl = cx.budget.sockets.opener_ttl(&self.peer);
-            self.send_unpaced(now, cx, ticket, to, Some(ttl));
+            self.send_unpaced(now, cx, ticket, to, self.opener_ttl(ticket));
         }
+    }
+
+    fn opener_ttl(&self, ticket: TicketId) -> Option<u8> {
+        self.tickets.get(&ticket).map(|punch| punch.opener_ttl)
     }
 
     /// Responds to an authenticated check from the peer and sends a triggered check if this node
@@ -290,6 +293,10 @@ impl PathAgent {
     /// Returns when connection setup began, for the setup time reported to the application.
     fn record_ticket_success(&mut self, now: Instant, cx: &mut Context<'_>, sent: &SentCheck) -> Instant {
         let kind = self.pairs.kind_of(sent.to);
+        if kind == PathKind::Direct {
+            self.stop_guesses();
+        }
+
         let Some(punch) = self.tickets.get_mut(&sent.ticket) else { return now };
 
         let since = punch.since;
@@ -301,7 +308,6 @@ impl PathAgent {
 
         if is_first_direct {
             cx.counters.tickets_direct += 1;
-            self.schedule_guesses(now, cx, sent.ticket);
         }
         if is_first_direct && !skip_report {
             let elapsed_ms = u32::try_from(elapsed.as_millis()).unwrap_or(u32::MAX);

@@ -11,6 +11,8 @@ use meetpoint_proto::{NodeId, SortedMap, SortedSet, TicketId};
 use rand_chacha::ChaCha20Rng;
 use web_time::{Duration, Instant};
 
+use super::guess_pace::GuessPace;
+use super::history::History;
 use super::pace::Pacer;
 use super::pairs::Via;
 use super::sockets::Sockets;
@@ -40,6 +42,8 @@ pub(crate) struct Context<'a> {
     pub(crate) is_observed: [bool; 2],
     /// The server is there, and has several relays to choose from.
     pub(crate) has_choice: bool,
+    /// The number of attempts that this node is making or has just requested, with any peer.
+    pub(crate) concurrent_attempts: usize,
     /// Whether a connection is waiting for this path.
     pub(crate) is_awaited: bool,
 }
@@ -61,12 +65,19 @@ pub(crate) struct Budget {
     /// As `direct`, for checks through a relay, which the receiver sees as another sender.
     pub(super) relayed: Pacer,
     pub(crate) sent: SentChecks,
+    pub(super) guesses: GuessPace,
     pub(crate) sockets: Sockets,
+    pub(crate) history: History,
     /// The number in the most recent data channel ID.
     pub(super) last_data_channel: u32,
 }
 
 impl Budget {
+    /// Returns whether any ticket is guessing ports.
+    pub(crate) fn is_guessing(&self, now: Instant) -> bool {
+        self.guesses.is_busy(now) || self.sockets.is_in_use()
+    }
+
     /// Scales the tables to the current number of peers.
     pub(crate) fn scale(&mut self, peers: usize) {
         let entries = peers * ENTRIES_PER_PEER;

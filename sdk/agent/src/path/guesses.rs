@@ -2,12 +2,12 @@
 //! port, and when.
 //!
 //! A guess is an ordinary connectivity check, sent to a port that the peer's NAT may have assigned
-//! but that the server has not observed. Guesses are sent at a constant rate to a single observed
+//! but that the server has not observed. Guesses are sent to a single observed
 //! IP address, within the port range the server specified when it introduced the nodes. Ports are
 //! visited in a seeded pseudorandom order that covers every port before repeating any.
 //!
-//! This module only computes the schedule. The driver owns the sockets, and [`super::checks`] sends
-//! the packets.
+//! This module only computes the schedule. [`super::guess_pace`] sets the rate, the driver owns the
+//! sockets, and [`super::checks`] sends the packets.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -16,13 +16,10 @@ use meetpoint_proto::{Allocator, NatBehavior};
 use rand_chacha::rand_core::Rng;
 use web_time::{Duration, Instant};
 
+use super::guess_pace::{GUESS_INTERVAL, GuessPace};
 use super::plan::{self, GUESSED_PORTS, Plan};
 use crate::api::{Base, CandidatePair};
 
-/// Time between two guesses of a node, under any plan: 667 packets of some 200 bytes a second, or 1 Mbit/s.
-pub(super) const GUESS_INTERVAL: Duration = Duration::from_micros(1_500);
-/// How far the schedule may be behind before it gives up catching up: ten guesses at once.
-const MAX_SCHEDULE_LAG: Duration = Duration::from_millis(15);
 /// No NAT gives out a well-known port, whatever a ticket says.
 const FIRST_PORT: u16 = 1_024;
 /// How often all flows are gone through: a lost packet is made good by another round.
@@ -74,7 +71,11 @@ pub(super) struct Guesses {
     openers: bool,
     sent: u32,
     total: u32,
+    /// The number of flows that the plan requires, even if there are too few sockets for them.
+    planned_flows: u32,
+    /// The earliest time of the next guess, and whether it has been reserved.
     next: Instant,
+    has_slot: bool,
 }
 
 impl Guesses {
@@ -94,7 +95,9 @@ impl Guesses {
             openers: false,
             sent: 0,
             total: 0,
+            planned_flows: 0,
             next: start,
+            has_slot: false,
         };
         let mut guesses = match plan {
             Plan::Checks | Plan::Relay(_) => return None,
@@ -125,6 +128,7 @@ impl Guesses {
         };
         // Openers are sent once; two blocks take the whole life of a ticket.
         let is_once = guesses.openers || matches!(plan, Plan::Grid { .. });
+        guesses.planned_flows = guesses.flows();
         guesses.total = guesses.flows() * if is_once { 1 } else { GUESS_ROUNDS };
         Some(guesses)
     }
@@ -133,7 +137,14 @@ impl Guesses {
     pub(super) fn with_second_port(self, port: u16) -> Self {
         let first_port = self.first_port.min(port);
         let step = self.first_port.abs_diff(port);
-        Self { first_port, step, ports: 2, total: self.total * 2, ..self }
+        Self {
+            first_port,
+            step,
+            ports: 2,
+            total: self.total * 2,
+            planned_flows: self.planned_flows * 2,
+            ..self
+        }
     }
 
     /// Restricts the guesses to the first ports of the window, which may have fewer than asked for.
@@ -173,23 +184,44 @@ impl Guesses {
         self.sockets
     }
 
-    /// The sockets are numbered from here.
-    pub(super) fn set_first_socket(&mut self, number: u16) {
-        self.first_socket = number;
+    /// Returns whether both schedules do the same job, apart from their order.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        let job = |guesses: &Self| (guesses.ip, guesses.first_port, guesses.ports, guesses.planned_flows);
+        job(self) == job(other)
+    }
+
+    /// Assigns the sockets, which may be fewer than the plan needs.
+    pub(super) fn set_sockets(&mut self, first: u16, count: u16) {
+        self.first_socket = first;
+        self.opened(first, count);
     }
 
     /// Notes how many of the sockets are open.
     pub(super) fn opened(&mut self, first: u16, sockets: u16) {
-        if first == self.first_socket && sockets < self.sockets {
-            let rounds = self.total / self.flows();
-            self.sockets = sockets;
-            self.total = if sockets == 0 { 0 } else { self.flows() * rounds };
+        if first != self.first_socket || sockets >= self.sockets {
+            return;
+        }
+
+        let rounds = self.total / self.flows();
+        self.sockets = sockets;
+        self.total = self.flows() * rounds;
+        if sockets == 0 {
+            self.stop();
         }
     }
 
     /// Stops guessing.
     pub(super) fn stop(&mut self) {
         self.total = 0;
+        self.planned_flows = 0;
+    }
+
+    pub(super) fn created_flows(&self) -> u32 {
+        self.sent.min(self.flows())
+    }
+
+    pub(super) fn planned_flows(&self) -> u32 {
+        self.planned_flows
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -197,21 +229,38 @@ impl Guesses {
     }
 
     /// The next guess, if it is due.
-    pub(super) fn next_due(&mut self, now: Instant) -> Option<Flow> {
-        if self.sent >= self.total || now < self.next {
+    pub(super) fn next_due(&mut self, now: Instant, pace: &mut GuessPace) -> Option<Flow> {
+        if !self.has_slot && self.deadline()? <= now {
+            self.reserve(now, pace);
+        }
+        if now < self.deadline()? {
             return None;
         }
+
         let number = self.sent % self.flows();
         let asked = self.ports.min(GUESSED_PORTS.into());
         let (place, socket) = (number % asked, number / asked);
         self.sent += 1;
-        self.next = (self.next + GUESS_INTERVAL).max(now.checked_sub(MAX_SCHEDULE_LAG).unwrap_or(now));
+        self.has_slot = false;
+
         let base = match self.sockets {
             0 => Base::Main,
             _ => Base::Extra(self.first_socket.wrapping_add(socket as u16)),
         };
         let remote = SocketAddr::new(self.ip, self.port(place));
         Some(Flow { pair: CandidatePair { base, remote }, is_opener: self.openers })
+    }
+
+    fn reserve(&mut self, now: Instant, pace: &mut GuessPace) {
+        if self.sent < self.flows()
+            && let Err(retry_at) = pace.add_flow(now, self.planned_flows)
+        {
+            self.next = retry_at;
+            return;
+        }
+
+        self.next = pace.reserve(now, self.next);
+        self.has_slot = true;
     }
 
     fn port(&self, place: u32) -> u16 {
@@ -252,10 +301,11 @@ mod tests {
         let start = start_of_time();
         let mut rng = ChaCha20Rng::from_seed([3; 32]);
         let mut guesses = Guesses::new(plan, &setting, start, &mut rng).unwrap();
-        guesses.set_first_socket(u16::MAX - 1);
+        guesses.set_sockets(u16::MAX - 1, guesses.sockets());
+        let mut pace = GuessPace::default();
         let mut found = Vec::new();
         while let Some(now) = guesses.deadline() {
-            while let Some(flow) = guesses.next_due(now) {
+            while let Some(flow) = guesses.next_due(now, &mut pace) {
                 found.push((now, flow.pair));
             }
         }
@@ -320,9 +370,10 @@ mod tests {
             Setting { own: &behavior, peer: &behavior, window: None, observed: SocketAddr::new(ip, 7_000) };
         let (start, mut rng) = (start_of_time(), ChaCha20Rng::from_seed([3; 32]));
         let mut guesses = Guesses::new(Plan::Spread { sockets: 512 }, &setting, start, &mut rng).unwrap();
+        let mut pace = GuessPace::default();
         let late = start + Duration::from_secs(1);
-        assert!(guesses.next_due(late).is_some());
-        let burst = std::iter::from_fn(|| guesses.next_due(late)).count();
+        assert!(guesses.next_due(late, &mut pace).is_some());
+        let burst = std::iter::from_fn(|| guesses.next_due(late, &mut pace)).count();
         assert!(burst <= 11, "{burst}");
     }
 

@@ -15,7 +15,7 @@ use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior};
 
 /// The number of sockets to open if the local NAT assigns random ports. With [`GUESSED_PORTS`]
 /// guesses among all 64,512 ports, the peer hits one of them with a probability of 99.99%.
-const SOCKETS_RANDOM: u16 = 512;
+pub(super) const SOCKETS_RANDOM: u16 = 512;
 /// The number of sockets to open if the local NAT assigns ports from a block. One would be enough,
 /// but more sockets give the peer a hit sooner: with 32 of 1,024 ports open, the first 140 guesses
 /// hit one with a probability of 99%.

@@ -4,14 +4,14 @@
 //! guessed.
 
 use meetpoint_proto::wire::{Candidate, CandidateKind};
-use meetpoint_proto::{Allocator, NatBehavior, TicketId, addr};
+use meetpoint_proto::{Allocator, NatBehavior, addr};
 use web_time::{Duration, Instant};
 
 use super::context::Context;
 use super::guesses::{Guesses, Setting, guessed_after};
 use super::plan::{Plan, plan};
 use super::punch::{MAX_CANDIDATES, Punch};
-use super::{Output, PathAgent, TicketParams};
+use super::{PathAgent, TicketParams};
 use crate::api::CandidatePair;
 
 /// How much later than its opener a check leaves if nothing but a direct check can tell that the peer has opened its NAT too: as
@@ -25,11 +25,6 @@ const OPENER_DELAY: Duration = Duration::from_millis(10);
 const GUESSING_TIME: Duration = Duration::from_millis(1_800);
 /// How long a ticket that can't succeed lasts: behaviours are claims, and a few checks cost little.
 const HOPELESS_TICKET_LIFETIME: Duration = Duration::from_millis(800);
-/// How long a ticket keeps its extra sockets if another one is waiting. This covers the peer's
-/// first round of guesses.
-const SPREAD_TURN: Duration = Duration::from_secs(3);
-/// How often a ticket checks whether its turn to guess ports has come.
-const GUESS_QUEUE_INTERVAL: Duration = Duration::from_millis(50);
 /// The private addresses beyond a router that are checked. They may belong to other machines here, and a peer names its best ones first.
 const MAX_ROUTED_CANDIDATES: usize = 3;
 
@@ -99,7 +94,7 @@ impl PathAgent {
         Self::queue_guesses(cx, punch, start, introduced);
     }
 
-    /// Prepares the port guesses that the plan requires, for [`Self::schedule_guesses`] to start.
+    /// Prepares the port guesses that the plan requires, for [`Self::start_guesses`] to start.
     fn queue_guesses(cx: &mut Context<'_>, punch: &mut Punch, start: Instant, introduced: &TicketParams) {
         let (Some(own), Some(peer)) = (&introduced.own, &introduced.peer) else { return };
         let observed = introduced.candidates.iter().find(|candidate| {
@@ -125,47 +120,6 @@ impl PathAgent {
 
         punch.queued_guesses = guesses.map(|guesses| (punch.introduced, guesses));
     }
-
-    /// Starts a ticket's guesses as soon as no other ticket is guessing, and lets the next ticket
-    /// proceed once they are over.
-    pub(super) fn schedule_guesses(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
-        let Some(punch) = self.tickets.get_mut(&ticket) else { return };
-        let Some((_, mut guesses)) = punch.queued_guesses.take() else {
-            // The other plans need their extra sockets until the ticket finishes.
-            if matches!(punch.plan, Plan::Guess { .. }) && !punch.is_guessing() {
-                cx.budget.sockets.release(self.peer, ticket);
-            }
-            return;
-        };
-
-        let plan = punch.plan;
-        match cx.budget.sockets.guessing() {
-            None => {}
-            Some(_) if cx.budget.sockets.turn_ends_at.is_some_and(|end| end <= now) => {}
-            Some((peer, _)) if peer != self.peer => {
-                // With these plans, the peer's packets leave its NAT open, so a late start works.
-                if matches!(plan, Plan::Guess { .. } | Plan::Spread { .. }) {
-                    punch.queued_guesses = Some((now + GUESS_QUEUE_INTERVAL, guesses));
-                    punch.has_waited = true;
-                }
-                return;
-            }
-            // Another ticket for the same peer only gives way to a different plan.
-            Some((_, other)) => match self.tickets.get_mut(&other) {
-                Some(other) if other.plan != plan && !other.is_direct() => other.stop_guessing(),
-                _ => return,
-            },
-        }
-
-        let Some(punch) = self.tickets.get_mut(&ticket) else { return };
-        let count = guesses.sockets();
-        let first = cx.budget.sockets.begin(self.peer, ticket, count);
-        let spreads_from = guesses.deadline().filter(|_| matches!(plan, Plan::Spread { .. }));
-        cx.budget.sockets.turn_ends_at = spreads_from.map(|start| start.max(now) + SPREAD_TURN);
-        guesses.set_first_socket(first);
-        punch.guess(guesses);
-        self.push(Output::OpenSockets { first, count, ipv6: false });
-    }
 }
 
 /// Returns whether one of the nodes cannot reach the server over UDP. Its peer is then unlikely to
@@ -186,6 +140,7 @@ fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &T
     let pairs = nat_pairs(punch, &introduced.candidates);
     // A peer that has not measured its NAT yet may be sensitive to early packets too.
     punch.is_peer_first = is_peer || introduced.peer.is_none();
+    punch.is_peer_sensitive = is_peer;
     if !is_peer {
         // The peer takes any sign of this side for a sign that its NAT is open, and checks by a relay do not wait for the start.
         if is_own && start >= punch.introduced + CHECK_DELAY {
@@ -210,6 +165,7 @@ fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &T
         _ => (start + if has_relay { OPENER_DELAY } else { Duration::ZERO }, UNHEARD_CHECK_DELAY),
     };
     punch.open_first(&pairs, opens_at, start + wait);
+    punch.await_peer(&pairs, start + wait);
     if matches!(punch.plan, Plan::Spread { .. }) {
         punch.disable_early_release();
     }

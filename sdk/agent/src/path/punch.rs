@@ -18,7 +18,9 @@ use std::net::SocketAddr;
 use meetpoint_proto::SortedMap;
 use web_time::{Duration, Instant};
 
+use super::guess_pace::GuessPace;
 use super::guesses::{Flow, Guesses};
+use super::history::OPENER_TTL;
 use super::plan::Plan;
 use crate::api::{CandidatePair, PathKind};
 use crate::small::SmallTimers;
@@ -62,9 +64,9 @@ const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long checks continue after a relayed pair works, if no direct path is possible. The peer's
 /// own relayed address may arrive a little later.
 const RELAYED_SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long before its expiry a ticket reports that its turn to guess ports came too late. The
+/// How long before its expiry a ticket reports that it has not had its share of port guesses. The
 /// report must reach the peer while the ticket is still active.
-const STARVATION_NOTICE: Duration = Duration::from_millis(1_500);
+const EXPIRY_NOTICE: Duration = Duration::from_millis(1_500);
 
 /// The state of one candidate pair that is being checked.
 #[derive(Debug, Default)]
@@ -76,6 +78,8 @@ struct Target {
     is_relay: bool,
     /// Whether the known NAT behaviors predict that checks will not get through.
     is_blocked: bool,
+    /// When the peer should have sent its first packet, if it has to and has not been heard.
+    peer_due_at: Option<Instant>,
 }
 
 /// The hole punching state of one ticket.
@@ -97,6 +101,8 @@ pub(super) struct Punch {
     /// Whether the peer must send first, even on relayed pairs. Some NATs change a mapping if an
     /// inbound packet arrives before the first outbound one.
     pub(super) is_peer_first: bool,
+    /// Whether the peer's NAT is known to be of that kind.
+    pub(super) is_peer_sensitive: bool,
     /// Whether to skip reporting the outcome to the server. This is set if another ticket has
     /// replaced this one, or if the peer requested it to repair a direct path and will report the
     /// outcome itself.
@@ -121,9 +127,8 @@ pub(super) struct Punch {
     guesses: Option<Guesses>,
     /// The guesses that have not started yet, and when to next try to start them.
     pub(super) queued_guesses: Option<(Instant, Guesses)>,
-    /// Whether the guesses had to wait for those of another peer's ticket.
-    pub(super) has_waited: bool,
-    is_starvation_reported: bool,
+    /// Whether [`Self::take_expiry_notice`] has returned `true`.
+    is_expiry_noticed: bool,
     /// Whether the known NAT behaviors rule out a direct path.
     pub(super) is_relay_only: bool,
     /// Whether a direct path is so unlikely that the ticket ends soon after a relayed pair works.
@@ -131,6 +136,7 @@ pub(super) struct Punch {
     /// The targets that still need an *opener*: a low-TTL check that creates a mapping on this
     /// node's NAT but expires before reaching the peer's NAT.
     openers: VecDeque<CandidatePair>,
+    pub(super) opener_ttl: u8,
     /// The time at which the openers are sent.
     opens_at: Instant,
     /// The targets whose first check is delayed. They are checked early if a check arrives from the
@@ -150,6 +156,7 @@ impl Punch {
             is_path_idle: false,
             skip_report: false,
             is_peer_first: false,
+            is_peer_sensitive: false,
             min_interval: Duration::ZERO,
             // A ticket must not expire before it starts.
             expires_at: expires_at.max(start),
@@ -163,11 +170,11 @@ impl Punch {
             has_sequential_ports: false,
             guesses: None,
             queued_guesses: None,
-            has_waited: false,
-            is_starvation_reported: false,
+            is_expiry_noticed: false,
             is_relay_only: false,
             expects_relay: false,
             openers: VecDeque::new(),
+            opener_ttl: OPENER_TTL,
             opens_at: start,
             deferred: Vec::new(),
         }
@@ -211,6 +218,20 @@ impl Punch {
 
         self.opens_at = opens_at;
         self.deferred = targets.to_vec();
+    }
+
+    /// Records that the peer should have sent to these targets by `due_at`, unless it is busy.
+    pub(super) fn await_peer(&mut self, targets: &[CandidatePair], due_at: Instant) {
+        for pair in targets {
+            if let Some(target) = self.targets.get_mut(pair) {
+                target.peer_due_at = Some(due_at);
+            }
+        }
+    }
+
+    /// Returns the time before which a check could arrive too early, if the peer is `skew` late.
+    pub(super) fn held_until(&self, pair: CandidatePair, skew: Duration) -> Option<Instant> {
+        Some(self.targets.get(&pair)?.peer_due_at? + skew)
     }
 
     /// Keeps deferred checks on their schedule even if a check arrives from the peer.
@@ -258,12 +279,27 @@ impl Punch {
         self.guesses.as_ref().and_then(Guesses::deadline).is_some()
     }
 
-    /// Returns `true` once if the ticket is about to expire before its delayed guesses are sent.
-    pub(super) fn take_starvation(&mut self, now: Instant) -> bool {
-        let is_behind = self.has_waited && (self.queued_guesses.is_some() || self.is_guessing());
-        is_behind
-            && self.expires_at <= now + STARVATION_NOTICE
-            && !std::mem::replace(&mut self.is_starvation_reported, true)
+    /// Returns the ticket's guesses, whether or not they have started.
+    pub(super) fn schedule(&self) -> Option<&Guesses> {
+        self.guesses.as_ref().or(self.queued_guesses.as_ref().map(|(_, queued)| queued))
+    }
+
+    /// Returns the number of flows that the guesses have created.
+    pub(super) fn created_flows(&self) -> u32 {
+        self.guesses.as_ref().map_or(0, Guesses::created_flows)
+    }
+
+    /// Returns the number of flows that the plan needs, if several tickets can supply them.
+    pub(super) fn planned_flows(&self) -> u32 {
+        match (self.plan, self.schedule()) {
+            (Plan::Guess { .. } | Plan::Spread { .. }, Some(guesses)) => guesses.planned_flows(),
+            _ => 0,
+        }
+    }
+
+    /// Returns `true` once when the ticket is about to expire.
+    pub(super) fn take_expiry_notice(&mut self, now: Instant) -> bool {
+        self.expires_at <= now + EXPIRY_NOTICE && !std::mem::replace(&mut self.is_expiry_noticed, true)
     }
 
     /// Records how many of the extra sockets for port guessing could be opened.
@@ -284,8 +320,8 @@ impl Punch {
     }
 
     /// Returns the next port guess that is due.
-    pub(super) fn next_guess(&mut self, now: Instant) -> Option<Flow> {
-        self.guesses.as_mut()?.next_due(now)
+    pub(super) fn next_guess(&mut self, now: Instant, pace: &mut GuessPace) -> Option<Flow> {
+        self.guesses.as_mut()?.next_due(now, pace)
     }
 
     /// Records an address that the peer has advertised, so that it can also be checked through
@@ -359,8 +395,10 @@ impl Punch {
         let opener = self.openers.front().map(|_| self.opens_at);
         let guess = self.guesses.as_ref().and_then(Guesses::deadline);
         let queued = self.queued_guesses.as_ref().map(|(at, _)| *at);
+        let needs_notice = !self.is_expiry_noticed && !self.is_direct();
+        let notice = self.expires_at.checked_sub(EXPIRY_NOTICE).filter(|_| needs_notice);
 
-        [check, opener, guess, queued].into_iter().flatten().fold(self.ends_at(), Instant::min)
+        [check, opener, guess, queued, notice].into_iter().flatten().fold(self.ends_at(), Instant::min)
     }
 
     /// Returns the next target whose check is due.
@@ -405,7 +443,8 @@ impl Punch {
     /// checks are sent now too.
     pub(super) fn trigger(&mut self, now: Instant, pair: CandidatePair) {
         for deferred in std::mem::take(&mut self.deferred) {
-            if self.targets.get(&deferred).is_some_and(|target| target.checks_sent == 0) {
+            if let Some(target) = self.targets.get_mut(&deferred).filter(|target| target.checks_sent == 0) {
+                target.peer_due_at = None;
                 self.due.set(deferred, Some(now));
             }
         }
@@ -419,6 +458,7 @@ impl Punch {
         }
 
         let target = self.targets.get_or_insert(pair, Target::default());
+        target.peer_due_at = None;
         let was_triggered = std::mem::replace(&mut target.was_triggered, true);
         if (self.is_path_idle && target.checks_sent > 0) || (was_triggered && !self.min_interval.is_zero()) {
             // The previous check may have gotten through. If not, the regular schedule retries it.
@@ -445,7 +485,6 @@ impl Punch {
         let is_first_direct = kind == PathKind::Direct && self.direct_at.is_none();
         if is_first_direct {
             self.direct_at = Some(now);
-            self.stop_guessing();
         }
 
         is_first_direct
@@ -468,6 +507,7 @@ mod tests {
         let mut log = Vec::new();
         while punch.deadline() < start + MS * until_ms && !punch.is_finished(punch.deadline()) {
             let now = punch.deadline();
+            punch.take_expiry_notice(now);
             while let Some(to) = punch.next_check(now) {
                 log.push(((now - start).as_millis(), to));
                 punch.on_check_sent(now, to);
@@ -523,6 +563,8 @@ mod tests {
     fn ticket_runs_until_expiry_unless_a_direct_pair_is_verified() {
         let start = start_of_time();
         let mut punch = punch(start);
+        assert_eq!(punch.deadline(), start + 8_500 * MS);
+        assert!(punch.take_expiry_notice(punch.deadline()));
         assert_eq!(punch.deadline(), start + 10_000 * MS);
 
         punch.trigger(start, pair(1));

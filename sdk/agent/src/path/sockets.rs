@@ -1,103 +1,148 @@
-//! Tracks the additional sockets opened for port guessing during hole punching.
+//! Tracks the additional sockets that are opened for port guessing.
 //!
-//! Only one hole punching attempt may guess ports at a time. No matter how many attempts the server
-//! starts, port guessing never sends faster or uses more file descriptors than a single attempt
-//! would. The other attempts wait for their turn.
+//! Sockets are opened in blocks. A symmetric NAT gives a socket another port for each destination,
+//! so concurrent tickets usually share one block. No matter how many attempts the server starts,
+//! the blocks together never have more sockets than the largest plan needs.
 
 use meetpoint_proto::{NodeId, SortedMap, SortedSet, TicketId};
 use web_time::{Duration, Instant};
 
-/// How long all sockets stay open once the peer was reached: it checks the one that it selects within that time.
-const SOCKET_LINGER_TIME: Duration = Duration::from_secs(7);
-/// The time to live of an opener: the node's own NAT passes it on, and the next router drops it. Where there are
-/// several NATs in a row the first attempts fail, so each adds a hop; the peer's NAT is farther away than that.
-const OPENER_TTL: u8 = 2;
-const MAX_OPENER_TTL: u8 = 5;
-/// Peers whose failed attempts are remembered.
-const MAX_FAILED_PEERS: usize = 1_024;
+use super::plan::SOCKETS_RANDOM;
 
-/// The extra sockets, and the ticket that uses them.
+/// How long a block stays open after a peer was reached. The peer checks the socket that it has
+/// selected within this time.
+const LINGER_TIME: Duration = Duration::from_secs(7);
+/// The number of sockets in all blocks together.
+const MAX_SOCKETS: u16 = SOCKETS_RANDOM;
+
+/// How a ticket uses its sockets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sharing {
+    /// Any sockets will do.
+    Shared,
+    /// The sockets must be new, because the peer predicts the ports that they will get.
+    Fresh,
+    /// The plan also needs most of the node's guesses, so only one such ticket runs at a time.
+    Exclusive,
+}
+
+/// The sockets that a ticket has been given.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Lease {
+    pub(super) first: u16,
+    pub(super) count: u16,
+    /// Whether the driver has yet to open the sockets.
+    pub(super) is_new: bool,
+}
+
+/// The extra sockets, and the tickets and paths that use them.
 #[derive(Debug, Default)]
 pub(crate) struct Sockets {
-    guessing: Option<(NodeId, TicketId)>,
-    /// The time from which another ticket may take over, although the current one is unfinished.
-    pub(super) turn_ends_at: Option<Instant>,
+    blocks: Vec<Block>,
     open: SortedSet<u16>,
     /// The sockets that each path uses. Paths that use none have no entry.
     used: SortedMap<NodeId, SortedSet<u16>>,
-    /// Whether `open` or `used` has changed since the unused sockets were last closed.
+    /// Whether a socket may have become unused since [`Self::close_unused`] last ran.
     has_changed: bool,
-    /// Until then the peer may show which socket it selects.
-    stay_open: Option<Instant>,
     next: u16,
-    /// How often in a row a peer was not reached directly.
-    failed: SortedMap<NodeId, u8>,
+}
+
+/// Sockets with consecutive numbers.
+#[derive(Debug)]
+struct Block {
+    first: u16,
+    requested: u16,
+    /// The number of sockets that the driver could open.
+    opened: u16,
+    sharing: Sharing,
+    tickets: SortedMap<TicketId, NodeId>,
+    lingers_until: Option<Instant>,
+}
+
+impl Block {
+    fn numbers(&self) -> impl Iterator<Item = u16> {
+        numbers(self.first, self.requested)
+    }
+
+    fn is_in_use(&self) -> bool {
+        !self.tickets.is_empty()
+    }
 }
 
 impl Sockets {
-    /// The ticket under which ports are guessed now.
-    pub(crate) fn guessing(&self) -> Option<(NodeId, TicketId)> {
-        self.guessing
+    /// Returns whether a ticket holds sockets.
+    pub(super) fn is_in_use(&self) -> bool {
+        self.blocks.iter().any(Block::is_in_use)
     }
 
-    /// A ticket begins to guess, from `count` sockets. Returns the number of the first.
-    pub(super) fn begin(&mut self, peer: NodeId, ticket: TicketId, count: u16) -> u16 {
-        self.guessing = Some((peer, ticket));
-        self.stay_open = None;
-        if count > 0 { self.take(count) } else { 0 }
-    }
-
-    /// Lets other tickets guess after this one has stopped sending from the main socket.
-    pub(super) fn release(&mut self, peer: NodeId, ticket: TicketId) {
-        self.guessing.take_if(|guessing| *guessing == (peer, ticket));
-    }
-
-    /// A ticket is over, with a direct path or without.
-    pub(super) fn end(&mut self, now: Instant, peer: NodeId, ticket: TicketId, is_met: bool) {
-        self.note(peer, is_met);
-        if self.guessing == Some((peer, ticket)) {
-            self.guessing = None;
-            self.stay_open = is_met.then_some(now + SOCKET_LINGER_TIME);
+    /// Gives a ticket `count` sockets. Returns `None` if it has to wait for other tickets.
+    pub(super) fn acquire(
+        &mut self,
+        peer: NodeId,
+        ticket: TicketId,
+        count: u16,
+        sharing: Sharing,
+    ) -> Option<Lease> {
+        let fits = |block: &&mut Block| block.sharing == Sharing::Shared && block.requested == count;
+        if sharing == Sharing::Shared
+            && let Some(block) = self.blocks.iter_mut().find(fits)
+        {
+            block.tickets.insert(ticket, peer);
+            return Some(Lease { first: block.first, count: block.opened, is_new: false });
         }
+
+        let in_use = || self.blocks.iter().filter(|block| block.is_in_use());
+        let has_rival = sharing == Sharing::Exclusive && in_use().any(|block| block.sharing == sharing);
+        if has_rival || socket_count(in_use()) + count > MAX_SOCKETS {
+            return None;
+        }
+
+        if socket_count(self.blocks.iter()) + count > MAX_SOCKETS {
+            self.blocks.retain(Block::is_in_use);
+            self.has_changed = true;
+        }
+
+        let first = self.take_numbers(count);
+        let tickets = SortedMap::from_iter([(ticket, peer)]);
+        self.blocks.push(Block {
+            first,
+            requested: count,
+            opened: count,
+            sharing,
+            tickets,
+            lingers_until: None,
+        });
+        Some(Lease { first, count, is_new: true })
     }
 
-    fn note(&mut self, peer: NodeId, is_met: bool) {
-        if is_met {
-            self.failed.remove(&peer);
-        } else {
-            if self.failed.len() >= MAX_FAILED_PEERS && !self.failed.contains_key(&peer) {
-                self.failed.pop_first();
+    /// Records how many sockets of a block the driver has opened, and returns the block's tickets.
+    pub(crate) fn on_opened(&mut self, first: u16, count: u16) -> Vec<(TicketId, NodeId)> {
+        let Some(block) = self.blocks.iter_mut().find(|block| block.first == first) else {
+            return Vec::new();
+        };
+
+        block.opened = block.opened.min(count);
+        block.tickets.iter().map(|(ticket, peer)| (*ticket, *peer)).collect()
+    }
+
+    /// Takes back a ticket's sockets. `is_met` means that the peer was reached directly.
+    pub(super) fn release(&mut self, now: Instant, ticket: TicketId, is_met: bool) {
+        for block in &mut self.blocks {
+            if block.tickets.remove(&ticket).is_some() && is_met {
+                block.lingers_until = Some(now + LINGER_TIME);
             }
-
-            let failed = self.failed.get_or_default(peer);
-            *failed = failed.saturating_add(1);
         }
-    }
 
-    /// The time to live of packets that open this node's NAT for a peer's.
-    pub(super) fn opener_ttl(&self, peer: &NodeId) -> u8 {
-        let failed = self.failed.get(peer).copied().unwrap_or(0);
-        OPENER_TTL.saturating_add(failed).min(MAX_OPENER_TTL)
-    }
-
-    /// Forgets failures, which are about the former network only.
-    pub(crate) fn network_changed(&mut self) {
-        self.failed.clear();
+        self.drop_expired_blocks(now);
     }
 
     pub(crate) fn is_open(&self, number: u16) -> bool {
         self.open.contains(&number)
     }
 
-    /// When the sockets of the last guesses may be closed.
+    /// Returns when [`Self::close_unused`] can next close a block.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.stay_open
-    }
-
-    /// True if sockets may be open that nothing needs.
-    pub(crate) fn may_close(&self, now: Instant) -> bool {
-        let is_needed = self.guessing.is_some() || self.stay_open.is_some_and(|until| now < until);
-        !is_needed && self.has_changed
+        self.blocks.iter().filter(|block| !block.is_in_use()).filter_map(|block| block.lingers_until).min()
     }
 
     /// Records the sockets that the path to `peer` uses.
@@ -110,34 +155,49 @@ impl Sockets {
         }
     }
 
-    /// Closes the sockets that no path uses, except for `reserved`. Returns the sockets that stay
-    /// open, if any were closed.
-    pub(crate) fn close_unused(&mut self, reserved: SortedSet<u16>) -> Option<Vec<u16>> {
-        self.has_changed = !reserved.is_empty();
-        let mut used = reserved;
-        used.extend(self.used.values().flat_map(SortedSet::iter).copied());
-
-        self.stay_open = None;
-        if self.open.iter().all(|number| used.contains(number)) {
+    /// Closes the sockets that no block or path needs. Returns the sockets that stay open, if any
+    /// were closed.
+    pub(crate) fn close_unused(&mut self, now: Instant) -> Option<Vec<u16>> {
+        self.drop_expired_blocks(now);
+        if !std::mem::take(&mut self.has_changed) {
             return None;
         }
-        self.open.retain(|number| used.contains(number));
-        Some(self.open.iter().copied().collect())
+
+        let mut needed: SortedSet<u16> = self.blocks.iter().flat_map(Block::numbers).collect();
+        needed.extend(self.used.values().flat_map(SortedSet::iter).copied());
+
+        let before = self.open.len();
+        self.open.retain(|number| needed.contains(number));
+        (self.open.len() < before).then(|| self.open.iter().copied().collect())
     }
 
-    /// Numbers for `count` sockets, none of which is in use.
-    fn take(&mut self, count: u16) -> u16 {
-        let is_free = |first: u16| !(0..count).any(|n| self.open.contains(&first.wrapping_add(n)));
+    fn drop_expired_blocks(&mut self, now: Instant) {
+        let before = self.blocks.len();
+        self.blocks.retain(|block| block.is_in_use() || block.lingers_until.is_some_and(|until| now < until));
+        self.has_changed |= self.blocks.len() < before;
+    }
+
+    /// Returns the first of `count` consecutive numbers that are not in use.
+    fn take_numbers(&mut self, count: u16) -> u16 {
         let mut first = self.next;
-        // Few are in use at a time, and each is passed once.
+        // Few numbers are in use at a time, and each is passed only once.
         for _ in 0..=self.open.len() {
-            if is_free(first) {
+            if !numbers(first, count).any(|number| self.open.contains(&number)) {
                 break;
             }
             first = first.wrapping_add(count);
         }
+
         self.next = first.wrapping_add(count);
-        self.open.extend((0..count).map(|n| first.wrapping_add(n)));
+        self.open.extend(numbers(first, count));
         first
     }
+}
+
+fn numbers(first: u16, count: u16) -> impl Iterator<Item = u16> {
+    (0..count).map(move |offset| first.wrapping_add(offset))
+}
+
+fn socket_count<'a>(blocks: impl Iterator<Item = &'a Block>) -> u16 {
+    blocks.map(|block| block.requested).sum()
 }

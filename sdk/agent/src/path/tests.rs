@@ -126,6 +126,7 @@ impl Node {
             allocations: &self.allocations,
             keepalive: Duration::from_secs(20),
             has_choice: false,
+            concurrent_attempts: 1,
             is_awaited: false,
             is_observed: [true, false],
         };

@@ -6,7 +6,7 @@
 
 use std::net::SocketAddr;
 
-use meetpoint_proto::wire::TicketOutcome;
+use meetpoint_proto::wire::{TicketOutcome, burst_skew};
 use meetpoint_proto::{Filtering, TicketId, addr};
 use web_time::{Duration, Instant};
 
@@ -19,8 +19,9 @@ use crate::api::{AllocationId, CandidatePair, PathKind};
 const MAX_LIFETIME: Duration = Duration::from_secs(30);
 /// The maximum delay before the first check. A server has no reason to request a longer one.
 const MAX_START_DELAY: Duration = Duration::from_secs(2);
-/// How long to delay a relayed check so that the peer can send first. This applies if an early
-/// inbound packet would change the peer's NAT mapping.
+/// How long to delay a relayed check to a peer that has not measured its NAT yet, so that it can
+/// send first. If an early packet is known to move the peer's mapping, only the peer starts such a
+/// pair.
 const PEER_FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl PathAgent {
@@ -43,6 +44,7 @@ impl PathAgent {
         punch.is_active = introduced.is_active;
         punch.is_path_idle = is_idle;
         punch.is_probe = introduced.is_probe;
+        punch.opener_ttl = cx.budget.history.opener_ttl(&self.peer, introduced.own.and_then(|nat| nat.depth));
         punch.skip_report =
             is_idle_direct && self.tickets.is_empty() && !introduced.is_requested && !introduced.is_probe;
 
@@ -149,8 +151,10 @@ impl PathAgent {
             return self.end_ticket(now, cx, ticket);
         }
 
-        self.schedule_guesses(now, cx, ticket);
-        if !self.is_open() && self.tickets.get_mut(&ticket).is_some_and(|punch| punch.take_starvation(now)) {
+        self.start_guesses(now, cx, ticket);
+        if self.tickets.get_mut(&ticket).is_some_and(|punch| punch.take_expiry_notice(now))
+            && self.is_starved(cx)
+        {
             self.push(Output::Starved(ticket));
         }
 
@@ -158,7 +162,9 @@ impl PathAgent {
             self.send_opener(now, cx, ticket, pair);
         }
 
-        while let Some(flow) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_guess(now)) {
+        while let Some(flow) =
+            self.tickets.get_mut(&ticket).and_then(|punch| punch.next_guess(now, &mut cx.budget.guesses))
+        {
             self.send_guess(now, cx, ticket, flow);
         }
 
@@ -167,7 +173,11 @@ impl PathAgent {
                 continue;
             }
 
-            let result = self.send_check(now, cx, ticket, pair);
+            let skew = burst_skew(cx.concurrent_attempts);
+            let result = match self.tickets.get(&ticket).and_then(|punch| punch.held_until(pair, skew)) {
+                Some(until) if now < until => Err(until),
+                _ => self.send_check(now, cx, ticket, pair),
+            };
             if let Some(punch) = self.tickets.get_mut(&ticket) {
                 match result {
                     Ok(()) => punch.on_check_sent(now, pair),
@@ -203,7 +213,7 @@ impl PathAgent {
         }
 
         self.push(Output::TicketEnded { ticket, plan: punch.plan });
-        cx.budget.sockets.end(now, self.peer, ticket, punch.is_direct());
+        self.record_attempt(now, cx, ticket, &punch);
 
         if !matches!(punch.plan, Plan::Checks | Plan::Relay(_)) {
             // After port guessing, the peer only keeps the sockets that received checks most
@@ -246,7 +256,9 @@ impl PathAgent {
             let (delayed, immediate): (Vec<CandidatePair>, Vec<CandidatePair>) =
                 pairs.iter().partition(|pair| punch.is_peer_first && !cx.allocations.is_relay(pair.remote));
             punch.add_late(now, &immediate);
-            punch.add_late(now + PEER_FIRST_TIMEOUT, &delayed);
+            if !punch.is_peer_sensitive {
+                punch.add_late(now + PEER_FIRST_TIMEOUT, &delayed);
+            }
             self.run_ticket(now, cx, ticket);
             checked = immediate;
         }

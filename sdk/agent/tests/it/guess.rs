@@ -93,9 +93,8 @@ fn a_window_counts_where_the_peer_was_observed() {
     }
 }
 
-/// However many tickets there are: one of them guesses.
 #[test]
-fn one_ticket_guesses_at_a_time() {
+fn many_tickets_need_no_more_sockets_than_one() {
     let mut rig = introduced(random(), fixed(), None);
     for ticket in 2..20 {
         rig.introduce(introduction(&rig, ticket, random(), fixed(), None));

@@ -6,6 +6,7 @@ mod forgetful;
 mod hints;
 mod history;
 mod matrix;
+mod mesh;
 mod models;
 mod one_address;
 mod pairs;
