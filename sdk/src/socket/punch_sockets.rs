@@ -72,26 +72,22 @@ impl PunchSockets {
         (Self { table, carries, egress, stun, quic }, arrived)
     }
 
-    /// Opens `count` sockets, each on a fresh port. Returns how many there are: fewer if the system has no more.
+    /// Opens up to `count` sockets, each on a fresh port, and returns their number.
     pub(crate) fn open(&self, first: u16, count: u16, ipv6: bool, tasks: &Tasks) -> u16 {
+        let sockets = open_spare_sockets(count, ipv6 || self.egress.nat64.is_active());
+        let opened = u16::try_from(sockets.len()).unwrap_or(count);
+
         let mut table = self.table.write();
-        for opened in 0..count {
-            let number = first.wrapping_add(opened);
-            let socket = match DatagramSocket::fresh(ipv6 || self.egress.nat64.is_active()) {
-                Ok(socket) => Arc::new(socket),
-                Err(error) => {
-                    tracing::debug!(%error, opened, count, "failed to open additional sockets for \
-                        hole punching");
-                    return opened;
-                }
-            };
+        for (offset, socket) in (0..).zip(sockets) {
+            let number = first.wrapping_add(offset);
+            let socket = Arc::new(socket);
             let cancel = CancellationToken::new();
             let reader = read(Arc::clone(&socket), number, self.stun.clone(), self.quic.clone());
             let reader = cancel.clone().run_until_cancelled_owned(reader);
             tasks.spawn("punch socket", async { reader.await.unwrap_or_default() });
             table.sockets.insert(number, Extra { socket, _reader: cancel.drop_guard() });
         }
-        count
+        opened
     }
 
     /// Closes all but these.
@@ -145,6 +141,33 @@ impl PunchSockets {
         }
         true
     }
+}
+
+/// Opens up to `count` sockets, but leaves half of the free file descriptors to the application.
+fn open_spare_sockets(count: u16, ipv6: bool) -> Vec<DatagramSocket> {
+    let mut sockets = Vec::new();
+
+    for opened in 0..u64::from(count) {
+        match DatagramSocket::fresh(ipv6) {
+            Ok(socket) if socket.free_descriptors().is_none_or(|free| opened < free) => sockets.push(socket),
+            Ok(_) => break,
+            Err(error) => {
+                tracing::debug!(%error, "failed to open a socket for hole punching");
+                sockets.truncate(sockets.len() / 2);
+                break;
+            }
+        }
+    }
+
+    if sockets.len() < count.into() {
+        tracing::warn!(
+            wanted = count,
+            opened = sockets.len(),
+            "hole punching may take longer, because the process is close to its limit on open files; \
+             raise the limit, for example with `ulimit -n 2048`"
+        );
+    }
+    sockets
 }
 
 async fn read(

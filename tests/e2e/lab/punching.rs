@@ -80,6 +80,29 @@ fn a_lost_punch_leaves_no_socket() {
     leaves_nothing("a_lost_punch_leaves_no_socket", false);
 }
 
+/// macOS allows a process 256 open files.
+#[test]
+fn guessing_leaves_half_of_the_file_descriptors_to_the_application() {
+    let Some(mut lab) = lab_or_skip("guessing_leaves_half_of_the_file_descriptors") else { return };
+    let [home, phone] =
+        [NatKind::PortRestricted, NatKind::SymmetricRandom].map(|kind| lab.node(kind).expect("a host"));
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
+    let mut bob = start(&server, &home, "bob", &["--echo"]);
+    bob.event("behavior");
+
+    let mut limited = phone.command("prlimit");
+    limited.arg("--nofile=256").arg(meetpoint());
+    let args = ["--settle", "--connect", "bob"];
+    let alice = Node::start(limited, &server.url(), "alice", Some(&server.join_token()), &args);
+
+    await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > 64);
+    await_sockets(&alice, "after the punch", 2 * STEP_TIMEOUT, |count| {
+        assert!(count <= 128, "{count} sockets are open");
+        count <= 2 + MAX_KEPT_SOCKETS
+    });
+}
+
 /// Waits for the outcome of a punch that was under way when the server died: a path, or the node's reason for having none. Returns the
 /// node if it still runs.
 fn outcome(mut alice: Node) -> Option<Node> {
