@@ -51,6 +51,14 @@ impl Site {
         shell(&self.router, &format!("nft '{table}'"));
     }
 
+    /// Prevents direct paths between the nodes that run on the site's host.
+    pub fn separate_nodes(&self) {
+        let rule = "iifname lo ip daddr != 127.0.0.0/8 meta l4proto udp drop";
+        let table =
+            format!("table ip apart {{ chain in {{ type filter hook input priority 0; {rule}; }}; }}");
+        shell(&self.host, &format!("nft '{table}'"));
+    }
+
     /// Lets only one TCP port pass, and `ping`.
     pub fn pass_only(&self, port: u16) {
         self.filter(&format!("tcp dport {port} accept; tcp sport {port} accept; meta l4proto != icmp drop"));

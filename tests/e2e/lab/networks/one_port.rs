@@ -42,6 +42,8 @@ fn the_relay_passes_a_reverse_proxy() {
         return;
     };
     let (_nginx, certificate) = rig.site.behind_reverse_proxy(&rig.lab, WEBSOCKETS);
+    rig.site.separate_nodes();
+
     // The server sees both at one address, and without a port.
     let mut neighbour = rig.command(&url(443), &["node", "--name", "neighbour"]);
     let _neighbour = started(neighbour.env("SSL_CERT_FILE", &certificate), "joined");

@@ -23,6 +23,7 @@ impl ProxiedSite {
         let mut lab = lab_or_skip(test)?;
         let site = Site::new(&mut lab);
         site.filter("drop");
+        site.separate_nodes();
         Some((lab, Self { _proxy: site.tinyproxy("ConnectPort 8080"), site }))
     }
 
