@@ -36,7 +36,6 @@ use crate::limits::LimitLog;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::socket::batch::BatchingRuntime;
 use crate::socket::jumbo::JUMBO_PACKET_LEN;
-use crate::socket::last_flight::LastFlight;
 use crate::socket::mux::Mux;
 use crate::socket::paths::{PathTable, SyntheticAddr};
 use crate::tasks::Runtimes;
@@ -52,6 +51,7 @@ mod flow;
 mod handshake_queue;
 mod head_start;
 mod key_exchange;
+mod last_flight;
 pub(crate) mod linger;
 pub(crate) mod phrases;
 mod protocols;
@@ -358,7 +358,8 @@ impl Quic {
 
     fn start_handshake(&self, config: ClientConfig, peer: &NodeId) -> Result<Connecting, ConnectError> {
         let addr = SyntheticAddr::of(peer).socket_addr();
-        LastFlight::record(|| self.endpoint.connect_with(config, addr, SERVER_NAME))
+        self.endpoint
+            .connect_with(config, addr, SERVER_NAME)
             .map_err(|_endpoint_stopped| ConnectError::Closing)
     }
 

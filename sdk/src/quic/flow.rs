@@ -50,8 +50,8 @@ use super::datagrams::{Backlog, nudge};
 use super::{KEEP_ALIVE, SessionInfo};
 pub(crate) use budget::ReceiveLimits;
 pub(super) use budget::{Account, Budget, INITIAL_WINDOW};
-pub(super) use frames::lower_stream_windows;
 use frames::{Frame, Frames};
+pub(super) use frames::{contains_crypto, lower_stream_windows};
 use receiver::Receiver;
 
 use crate::clock;

@@ -1,4 +1,5 @@
-//! Wrappers that connect a TLS session and its keys to its [`Abort`] and its [`Flow`].
+//! Wrappers that connect a TLS session and its keys to its [`Abort`], its [`Flow`] and its
+//! [`LastFlight`].
 //!
 //! All cryptography is left to the wrapped types.
 
@@ -17,8 +18,8 @@ use quinn_proto::transport_parameters::TransportParameters;
 
 use super::abort::Abort;
 use super::flow::{BASE_STREAM_WINDOW, Flow, lower_stream_windows};
+use super::last_flight::LastFlight;
 use super::transport::StreamLimits;
-use crate::socket::last_flight::LastFlight;
 
 /// The bit of a packet's first byte that marks a long header. Only the handshake uses those.
 const LONG_HEADER: u8 = 0x80;
@@ -54,7 +55,7 @@ impl ClientConfig for Observed<QuicClientConfig> {
     ) -> Result<Box<dyn Session>, ConnectError> {
         let tls =
             Arc::clone(&self.tls).start_session(version, server_name, &announced(params, Side::Client))?;
-        Ok(Box::new(ObservedSession::new(tls, self.streams)))
+        Ok(Box::new(ObservedSession::new(tls, self.streams, Side::Client)))
     }
 }
 
@@ -69,7 +70,7 @@ impl ServerConfig for Observed<QuicServerConfig> {
 
     fn start_session(self: Arc<Self>, version: u32, params: &TransportParameters) -> Box<dyn Session> {
         let tls = Arc::clone(&self.tls).start_session(version, &announced(params, Side::Server));
-        Box::new(ObservedSession::new(tls, self.streams))
+        Box::new(ObservedSession::new(tls, self.streams, Side::Server))
     }
 }
 
@@ -86,12 +87,12 @@ struct ObservedSession {
 }
 
 impl ObservedSession {
-    fn new(tls: Box<dyn Session>, streams: StreamLimits) -> Self {
+    fn new(tls: Box<dyn Session>, streams: StreamLimits, side: Side) -> Self {
         Self {
             tls,
             abort: Arc::default(),
             flow: Arc::new(Flow::new(streams.window, streams.count)),
-            last_flight: LastFlight::current(),
+            last_flight: side.is_client().then(Arc::default),
         }
     }
 
@@ -101,6 +102,7 @@ impl ObservedSession {
                 key: Arc::from(key),
                 abort: Arc::clone(&self.abort),
                 flow: Arc::clone(&self.flow),
+                last_flight: self.last_flight.clone(),
             })
         };
         KeyPair { local: wrap(keys.local), remote: wrap(keys.remote) }
@@ -126,9 +128,15 @@ impl Session for ObservedSession {
     fn write_handshake(&mut self, buf: &mut Vec<u8>) -> Option<Keys> {
         let Keys { header, packet } = self.tls.write_handshake(buf)?;
         let remote = Arc::from(header.remote);
-        *self.abort.header_key.lock() = Some(Arc::clone(&remote));
+        let earlier_key = self.abort.header_key.lock().replace(Arc::clone(&remote));
 
-        let header = KeyPair { local: header.local, remote: Box::new(SharedHeaderKey(remote)) };
+        // The first keys are those of the Handshake packets.
+        let local = match &self.last_flight {
+            Some(flight) if earlier_key.is_none() => flight.observe(header.local),
+            _ => header.local,
+        };
+
+        let header = KeyPair { local, remote: Box::new(SharedHeaderKey(remote)) };
         Some(Keys { header, packet: self.observe(packet) })
     }
 
@@ -178,6 +186,7 @@ struct ObservedKey {
     key: Arc<dyn PacketKey>,
     abort: Arc<Abort>,
     flow: Arc<Flow>,
+    last_flight: Option<Arc<LastFlight>>,
 }
 
 impl PacketKey for ObservedKey {
@@ -187,6 +196,8 @@ impl PacketKey for ObservedKey {
         if is_short(header) {
             self.flow.on_send(frames);
             self.abort.on_send(frames);
+        } else if let Some(flight) = &self.last_flight {
+            flight.on_send(frames);
         }
 
         self.key.encrypt(number, packet, header_len);

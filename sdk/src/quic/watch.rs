@@ -82,7 +82,7 @@ pub(super) fn lost(
     }
 }
 
-/// Repeats the [last flight](crate::socket::last_flight) of a client's handshake until the peer has
+/// Repeats the [last flight](super::last_flight) of a client's handshake until the peer has
 /// confirmed it.
 async fn complete_handshake(mux: &Mux, peer: &NodeId, connection: &Connection) -> Infallible {
     if let Some(flight) = SessionInfo::of(connection).and_then(|session| session.last_flight) {

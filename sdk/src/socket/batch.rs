@@ -26,7 +26,7 @@ use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, UdpPoller};
 use tokio::sync::Notify;
 use web_time::{Duration, Instant};
 
-use super::{last_flight, last_packet};
+use super::last_packet;
 use crate::clock;
 use crate::tasks::Runtimes;
 
@@ -182,8 +182,7 @@ impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
         let mut task =
             Task { future, writable, socket: Arc::clone(&socket), runtimes: Arc::clone(&self.runtimes) };
         // Without the box, each enclosing future would reserve room for a copy of this one.
-        let batching = BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx)));
-        let batching = Box::pin(last_flight::inherit(batching));
+        let batching = Box::pin(BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx))));
         let (running, abort) =
             abortable(async move { last_packet::repeat_after(batching, &hurry, &*socket).await });
 

@@ -41,12 +41,12 @@ use super::batch::{self, BatchSocket};
 use super::demux::{self, StunDatagram, Tally};
 use super::forward::Forwarding;
 use super::jumbo::{BASE_PACKET_LEN, JUMBO_PACKET_LEN};
+use super::last_packet;
 use super::paths::{PathTable, Route, Sources, SyntheticAddr};
 use super::pieces::Pieces;
 use super::punch_sockets::{PunchSockets, ReceivedDatagram};
 use super::receive::MAX_READ_FAILURES;
 use super::relay::{self, ReceiveQueue, StreamQueues};
-use super::{last_flight, last_packet};
 use crate::clock;
 use crate::limits::LimitLog;
 use crate::network::egress::Egress;
@@ -540,7 +540,6 @@ impl AsyncUdpSocket for Mux {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        last_flight::note(transmit);
         last_packet::note(transmit);
         let packet_len = transmit.segment_size.unwrap_or(transmit.contents.len());
 

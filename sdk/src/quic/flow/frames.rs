@@ -159,6 +159,23 @@ impl Iterator for Frames<'_> {
     }
 }
 
+/// Returns whether a packet contains handshake data.
+pub(crate) fn contains_crypto(payload: &[u8]) -> bool {
+    const CRYPTO: u64 = 0x06;
+
+    let mut frames = Frames::new(payload);
+    while let Some(kind) = frames.number() {
+        if kind == CRYPTO {
+            return true;
+        }
+        if frames.skip_frame(kind).is_none() {
+            break;
+        }
+    }
+
+    false
+}
+
 /// Lowers the limit of each [`Frame::Credit`] to the one that `choose` returns for it.
 pub(super) fn lower_credit(mut payload: &mut [u8], mut choose: impl FnMut(Option<u64>, u64) -> u64) {
     loop {

@@ -21,7 +21,6 @@ use web_time::{Duration, Instant};
 use super::Mux;
 use crate::clock;
 use crate::socket::jumbo::BASE_PACKET_LEN;
-use crate::socket::long_header::{INITIAL, packet_type, split_first};
 use crate::socket::paths::{Route, Sources, SyntheticAddr};
 
 /// A further packet displaces the oldest.
@@ -33,15 +32,32 @@ const MAX_EXPECTED: usize = 256;
 const MAX_HELLO_PACKETS: u8 = 2;
 /// The time between two early deliveries for one peer.
 const EARLY_DELIVERY_INTERVAL: Duration = Duration::from_secs(40);
+/// The upper half of an Initial packet's first byte (RFC 9000, section 17.2.2).
+const INITIAL: u8 = 0xC;
 
 /// Returns whether a datagram has the regular size and starts with an Initial packet.
 pub(super) fn is_initial(datagram: &[u8]) -> bool {
-    packet_type(datagram) == Some(INITIAL) && datagram.len() <= BASE_PACKET_LEN.into()
+    datagram.first().is_some_and(|first| first >> 4 == INITIAL) && datagram.len() <= BASE_PACKET_LEN.into()
 }
 
 /// Returns whether a datagram consists of one Initial packet, without any coalesced packet.
 fn is_only_initial(datagram: &[u8]) -> bool {
-    is_initial(datagram) && split_first(datagram).is_some_and(|(_, rest)| rest.is_empty())
+    /// Skips a field that starts with its length, as a byte or as a variable-length integer.
+    fn skip(bytes: &[u8], is_varint: bool) -> Option<&[u8]> {
+        let (&first, rest) = bytes.split_first()?;
+        if !is_varint {
+            return rest.get(first.into()..);
+        }
+
+        let (more, rest) = rest.split_at_checked((1 << (first >> 6)) - 1)?;
+        let len = more.iter().fold(u64::from(first & 0x3F), |len, byte| len << 8 | u64::from(*byte));
+        rest.get(usize::try_from(len).ok()?..)
+    }
+
+    // The version is followed by both connection IDs, the token and the payload.
+    let fields = datagram.get(5..).filter(|_| is_initial(datagram));
+    let rest = fields.and_then(|fields| [false, false, true, true].into_iter().try_fold(fields, skip));
+    rest.is_some_and(<[u8]>::is_empty)
 }
 
 /// Returns the verified peer whose packets arrive on `origin`.
