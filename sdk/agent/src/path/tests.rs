@@ -1,6 +1,7 @@
 //! Two paths that find each other through small NATs, without a server and without the rest of the node.
 
 mod data_channel;
+mod introductions;
 
 use meetpoint_proto::wire::CandidateKind;
 use meetpoint_proto::{Filtering, Mapping, NatBehavior, TicketKey};
