@@ -2,6 +2,7 @@
 //! route tracing and a small HTTP client.
 
 pub(crate) mod datagram_socket;
+pub(crate) mod descriptors;
 #[cfg_attr(target_family = "wasm", path = "network/web/egress.rs")]
 pub(crate) mod egress;
 pub(crate) mod http;

@@ -35,27 +35,6 @@ impl DatagramSocket {
         }
     }
 
-    /// Estimates how many more files the process may open, given that this socket is its newest
-    /// one. The system always assigns the lowest free descriptor.
-    #[cfg(unix)]
-    pub(crate) fn free_descriptors(&self) -> Option<u64> {
-        use std::os::fd::AsRawFd as _;
-
-        use nix::sys::resource::{Resource, getrlimit};
-
-        let in_use = u64::try_from(self.as_system()?.as_raw_fd()).ok()? + 1;
-        let (limit, _) = getrlimit(Resource::RLIMIT_NOFILE).ok()?;
-        #[allow(clippy::useless_conversion, reason = "the type of the limit depends on the platform")]
-        Some(u64::try_from(limit).ok()?.saturating_sub(in_use))
-    }
-
-    /// Returns `None`, because this platform does not limit a process's sockets.
-    #[cfg(not(unix))]
-    #[allow(clippy::unused_self, reason = "the signature is the same on all platforms")]
-    pub(crate) fn free_descriptors(&self) -> Option<u64> {
-        None
-    }
-
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::System(socket) => socket.local_addr(),

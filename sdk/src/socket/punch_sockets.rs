@@ -24,6 +24,7 @@ use super::demux::StunDatagram;
 use super::receive::receive;
 use crate::clock;
 use crate::network::datagram_socket::DatagramSocket;
+use crate::network::descriptors::free_descriptors;
 use crate::network::egress::Egress;
 use crate::tasks::Tasks;
 
@@ -145,12 +146,12 @@ impl PunchSockets {
 
 /// Opens up to `count` sockets, but leaves half of the free file descriptors to the application.
 fn open_spare_sockets(count: u16, ipv6: bool) -> Vec<DatagramSocket> {
+    let spare = free_descriptors().map_or(usize::MAX, |free| free / 2);
     let mut sockets = Vec::new();
 
-    for opened in 0..u64::from(count) {
+    for _ in 0..spare.min(count.into()) {
         match DatagramSocket::fresh(ipv6) {
-            Ok(socket) if socket.free_descriptors().is_none_or(|free| opened < free) => sockets.push(socket),
-            Ok(_) => break,
+            Ok(socket) => sockets.push(socket),
             Err(error) => {
                 tracing::debug!(%error, "failed to open a socket for hole punching");
                 sockets.truncate(sockets.len() / 2);

@@ -80,7 +80,8 @@ fn a_lost_punch_leaves_no_socket() {
     leaves_nothing("a_lost_punch_leaves_no_socket", false);
 }
 
-/// macOS allows a process 256 open files.
+/// macOS allows a process 256 open files. The application's files have higher numbers than the
+/// node's sockets here, as they do after it has closed older ones.
 #[test]
 fn guessing_leaves_half_of_the_file_descriptors_to_the_application() {
     let Some(mut lab) = lab_or_skip("guessing_leaves_half_of_the_file_descriptors") else { return };
@@ -91,14 +92,15 @@ fn guessing_leaves_half_of_the_file_descriptors_to_the_application() {
     let mut bob = start(&server, &home, "bob", &["--echo"]);
     bob.event("behavior");
 
-    let mut limited = phone.command("prlimit");
-    limited.arg("--nofile=256").arg(meetpoint());
+    let script = r#"ulimit -n 256; for fd in {156..255}; do eval "exec $fd</dev/null"; done; exec "$@""#;
+    let mut limited = phone.command("bash");
+    limited.args(["-c", script, "bash"]).arg(meetpoint());
     let args = ["--settle", "--connect", "bob"];
     let alice = Node::start(limited, &server.url(), "alice", Some(&server.join_token()), &args);
 
-    await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > 64);
+    await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > 40);
     await_sockets(&alice, "after the punch", 2 * STEP_TIMEOUT, |count| {
-        assert!(count <= 128, "{count} sockets are open");
+        assert!(count <= 78, "{count} sockets are open");
         count <= 2 + MAX_KEPT_SOCKETS
     });
 }
