@@ -73,16 +73,11 @@ impl PathAgent {
         self.pairs.is_chosen(via) || !(is_reserved || self.pairs.has_left(via))
     }
 
-    /// Whether a newer ticket checks this pair through a chosen relay. Each replaced allocation brings tickets, and together they
-    /// would use up the checks that pacing allows.
-    pub(super) fn is_checked_by_newer_ticket(
-        &self,
-        cx: &Context<'_>,
-        ticket: TicketId,
-        pair: CandidatePair,
-    ) -> bool {
+    /// Returns whether a newer ticket checks this relayed pair. Each replaced allocation and each
+    /// pause brings several tickets, which together would use up the allowance for checks.
+    pub(super) fn is_checked_by_newer_ticket(&self, ticket: TicketId, pair: CandidatePair) -> bool {
         let checking = self.tickets.iter().filter(|(_, punch)| punch.has_target(&pair));
-        self.pairs.is_chosen(cx.allocations.via(pair))
+        self.pairs.kind_of(pair) == PathKind::Relayed
             && checking.max_by_key(|(_, punch)| punch.introduced).is_some_and(|(newest, _)| *newest != ticket)
     }
 

@@ -169,7 +169,7 @@ impl PathAgent {
         }
 
         while let Some(pair) = self.tickets.get_mut(&ticket).and_then(|punch| punch.next_check(now)) {
-            if self.is_checked_by_newer_ticket(cx, ticket, pair) {
+            if self.is_checked_by_newer_ticket(ticket, pair) {
                 continue;
             }
 
