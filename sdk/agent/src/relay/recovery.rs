@@ -88,7 +88,11 @@ impl Relays {
         let control_trip = self.control_trip();
         for client in self.clients.values_mut() {
             let trip = client.round_trip().unwrap_or(control_trip);
-            client.verify(env, now, RESPONSE_MARGIN + 2 * trip + replacement_margin(client));
+
+            // The STUN server's silence has already taken as long to detect.
+            let is_blocked = self.udp == Udp::Blocked && client.is_granted() && !client.is_stream();
+            let timeout = if is_blocked { Duration::ZERO } else { RESPONSE_MARGIN + 2 * trip };
+            client.verify(env, now, timeout + replacement_margin(client));
         }
     }
 
