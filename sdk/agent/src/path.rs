@@ -715,7 +715,13 @@ impl PathAgent {
         let backoff = self.upgrade_backoff.get_or_insert_with(|| Backoff::new(UPGRADE_BACKOFF));
         let delay = UPGRADE_DELAY + backoff.next_delay(cx.rng).max(min_interval);
 
-        self.timers.set(Timer::Upgrade, Some(now + delay));
+        self.upgrade_by(now + delay);
+    }
+
+    /// Ensures that the next upgrade starts no later than `at`.
+    fn upgrade_by(&mut self, at: Instant) {
+        let due = self.timers.get(&Timer::Upgrade).map_or(at, |due| due.min(at));
+        self.timers.set(Timer::Upgrade, Some(due));
     }
 
     /// Records that data is flowing. A busy relayed path attempts upgrades more often, since

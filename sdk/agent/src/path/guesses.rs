@@ -13,10 +13,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use meetpoint_proto::wire::PortWindow;
 use meetpoint_proto::{Allocator, NatBehavior};
-use rand_chacha::rand_core::Rng;
 use web_time::{Duration, Instant};
 
-use super::guess_pace::{GUESS_INTERVAL, GuessPace};
+use super::guess_pace::{GUESS_INTERVAL, GuessPace, Job};
 use super::plan::{self, GUESSED_PORTS, Plan};
 use crate::api::{Base, CandidatePair};
 
@@ -69,6 +68,8 @@ pub(super) struct Guesses {
     stride: u32,
     offset: u32,
     openers: bool,
+    /// The number of flows that earlier tickets have created, and that this one sends last.
+    skipped: u32,
     sent: u32,
     total: u32,
     /// The number of flows that the plan requires, even if there are too few sockets for them.
@@ -81,7 +82,7 @@ pub(super) struct Guesses {
 impl Guesses {
     /// The schedule of a plan that needs one, and how many sockets it needs. `None` for the others, and if the ticket
     /// names no window.
-    pub(super) fn new(plan: Plan, setting: &Setting<'_>, start: Instant, rng: &mut impl Rng) -> Option<Self> {
+    pub(super) fn new(plan: Plan, setting: &Setting<'_>, start: Instant, seed: u64) -> Option<Self> {
         let &Setting { own, peer, observed, .. } = setting;
         let observed_only = Self {
             first_socket: 0,
@@ -93,6 +94,7 @@ impl Guesses {
             stride: 1,
             offset: 0,
             openers: false,
+            skipped: 0,
             sent: 0,
             total: 0,
             planned_flows: 0,
@@ -115,7 +117,7 @@ impl Guesses {
                     // ticket. Guessing one of those would move this node's mapping.
                     guesses.offset = u32::from(sockets - 1);
                 }
-                if is_sequence { guesses } else { guesses.shuffled(rng) }
+                if is_sequence { guesses } else { guesses.shuffled(seed) }
             }
             Plan::Cross { sockets } => {
                 let middle = Self { sockets, ..observed_only }.among(setting, sockets)?;
@@ -123,7 +125,7 @@ impl Guesses {
                 Self { first_port: port, ports: 1, ..middle }
             }
             Plan::Grid { sockets, ports } => {
-                Self { sockets, ..observed_only }.among(setting, ports)?.shuffled(rng)
+                Self { sockets, ..observed_only }.among(setting, ports)?.shuffled(seed)
             }
         };
         // Openers are sent once; two blocks take the whole life of a ticket.
@@ -166,13 +168,13 @@ impl Guesses {
     }
 
     /// Any stride that shares no divisor with the number of ports visits all of them.
-    fn shuffled(self, rng: &mut impl Rng) -> Self {
+    fn shuffled(self, seed: u64) -> Self {
         let ports = self.ports;
-        let mut stride = rng.next_u32() % ports + 1;
+        let mut stride = seed as u32 % ports + 1;
         while gcd(stride, ports) != 1 {
             stride = stride % ports + 1;
         }
-        Self { stride, offset: rng.next_u32() % ports, ..self }
+        Self { stride, offset: (seed >> 32) as u32 % ports, ..self }
     }
 
     fn flows(&self) -> u32 {
@@ -188,6 +190,11 @@ impl Guesses {
     pub(super) fn is_like(&self, other: &Self) -> bool {
         let job = |guesses: &Self| (guesses.ip, guesses.first_port, guesses.ports, guesses.planned_flows);
         job(self) == job(other)
+    }
+
+    /// Continues where earlier tickets have stopped, after creating this many flows.
+    pub(super) fn resume(&mut self, created_flows: u32) {
+        self.skipped = created_flows;
     }
 
     /// Assigns the sockets, which may be fewer than the plan needs.
@@ -237,24 +244,26 @@ impl Guesses {
             return None;
         }
 
-        let number = self.sent % self.flows();
-        let asked = self.ports.min(GUESSED_PORTS.into());
-        let (place, socket) = (number % asked, number / asked);
+        let pair = self.pair(self.skipped.wrapping_add(self.sent) % self.flows());
         self.sent += 1;
         self.has_slot = false;
+
+        Some(Flow { pair, is_opener: self.openers })
+    }
+
+    fn pair(&self, number: u32) -> CandidatePair {
+        let ports = self.ports.min(GUESSED_PORTS.into());
+        let socket = number / ports;
 
         let base = match self.sockets {
             0 => Base::Main,
             _ => Base::Extra(self.first_socket.wrapping_add(socket as u16)),
         };
-        let remote = SocketAddr::new(self.ip, self.port(place));
-        Some(Flow { pair: CandidatePair { base, remote }, is_opener: self.openers })
+        CandidatePair { base, remote: SocketAddr::new(self.ip, self.port(number % ports)) }
     }
 
     fn reserve(&mut self, now: Instant, pace: &mut GuessPace) {
-        if self.sent < self.flows()
-            && let Err(retry_at) = pace.add_flow(now, self.planned_flows)
-        {
+        if let Err(retry_at) = pace.add_flow(now, Job { first: self.pair(0), flows: self.flows() }) {
             self.next = retry_at;
             return;
         }
@@ -279,11 +288,11 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use meetpoint_proto::Mapping;
-    use rand_chacha::ChaCha20Rng;
-    use rand_chacha::rand_core::SeedableRng;
 
     use super::*;
     use crate::testing::start_of_time;
+
+    const SEED: u64 = 0x0123_4567_89ab_cdef;
 
     fn flows(plan: Plan, allocator: Allocator, window: (u16, u16)) -> Vec<(Instant, CandidatePair)> {
         let behavior = NatBehavior {
@@ -299,8 +308,7 @@ mod tests {
             observed: SocketAddr::new(ip, 7_000),
         };
         let start = start_of_time();
-        let mut rng = ChaCha20Rng::from_seed([3; 32]);
-        let mut guesses = Guesses::new(plan, &setting, start, &mut rng).unwrap();
+        let mut guesses = Guesses::new(plan, &setting, start, SEED).unwrap();
         guesses.set_sockets(u16::MAX - 1, guesses.sockets());
         let mut pace = GuessPace::default();
         let mut found = Vec::new();
@@ -368,8 +376,8 @@ mod tests {
         let ip: IpAddr = [20, 0, 0, 7].into();
         let setting =
             Setting { own: &behavior, peer: &behavior, window: None, observed: SocketAddr::new(ip, 7_000) };
-        let (start, mut rng) = (start_of_time(), ChaCha20Rng::from_seed([3; 32]));
-        let mut guesses = Guesses::new(Plan::Spread { sockets: 512 }, &setting, start, &mut rng).unwrap();
+        let start = start_of_time();
+        let mut guesses = Guesses::new(Plan::Spread { sockets: 512 }, &setting, start, SEED).unwrap();
         let mut pace = GuessPace::default();
         let late = start + Duration::from_secs(1);
         assert!(guesses.next_due(late, &mut pace).is_some());
@@ -387,8 +395,8 @@ mod tests {
             observed: SocketAddr::from(([20, 0, 0, 7], 7_000)),
         };
         for (opened, expect) in [(512, 1_024), (100, 200), (0, 0)] {
-            let (start, mut rng) = (start_of_time(), ChaCha20Rng::from_seed([3; 32]));
-            let mut guesses = Guesses::new(Plan::Spread { sockets: 512 }, &setting, start, &mut rng).unwrap();
+            let start = start_of_time();
+            let mut guesses = Guesses::new(Plan::Spread { sockets: 512 }, &setting, start, SEED).unwrap();
             guesses.opened(0, opened);
             assert_eq!(guesses.total, expect);
         }

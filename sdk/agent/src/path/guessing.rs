@@ -8,10 +8,10 @@ use web_time::{Duration, Instant};
 
 use super::context::Context;
 use super::guesses::Guesses;
-use super::plan::Plan;
+use super::plan::{GUESSED_PORTS, Plan};
 use super::punch::Punch;
 use super::sockets::Sharing;
-use super::{Output, PathAgent, Timer};
+use super::{Output, PathAgent, Timer, UPGRADE_BACKOFF, UPGRADE_DELAY};
 use crate::api::PathKind;
 
 /// How often a ticket checks whether its guesses can start.
@@ -42,6 +42,10 @@ impl PathAgent {
         }
 
         let Some(punch) = self.tickets.get_mut(&ticket) else { return };
+        if matches!(punch.plan, Plan::Guess { ports: GUESSED_PORTS } | Plan::Spread { .. }) {
+            guesses.resume(cx.budget.history.flows(&self.peer));
+        }
+
         let count = guesses.sockets();
         if count == 0 {
             return punch.guess(guesses);
@@ -82,7 +86,13 @@ impl PathAgent {
     }
 
     /// Releases the sockets of a ticket that has been removed, and records what it has achieved.
-    pub(super) fn record_attempt(&self, now: Instant, cx: &mut Context<'_>, ticket: TicketId, punch: &Punch) {
+    pub(super) fn record_attempt(
+        &mut self,
+        now: Instant,
+        cx: &mut Context<'_>,
+        ticket: TicketId,
+        punch: &Punch,
+    ) {
         let is_met = punch.is_direct() || self.kind() == Some(PathKind::Direct);
         cx.budget.sockets.release(now, ticket, is_met);
 
@@ -92,9 +102,24 @@ impl PathAgent {
         }
 
         history.record_progress(self.peer, punch.created_flows());
-        let is_last = self.tickets.is_empty() && punch.is_finished(now);
-        if is_last && history.flows(&self.peer) >= punch.planned_flows() {
+        if !self.tickets.is_empty() || !punch.is_finished(now) {
+            return;
+        }
+
+        if history.flows(&self.peer) >= punch.planned_flows() {
             history.record_failure(self.peer);
+        } else {
+            self.resume_upgrade(now, cx);
+        }
+    }
+
+    /// Schedules another attempt for a relayed path as soon as the remaining guesses can be sent.
+    /// The regular backoff is meant for NATs that have resisted a complete attempt.
+    fn resume_upgrade(&mut self, now: Instant, cx: &mut Context<'_>) {
+        if self.kind() == Some(PathKind::Relayed)
+            && let Some(at) = cx.budget.guesses.reserve_retry(now + UPGRADE_DELAY, now + UPGRADE_BACKOFF.max)
+        {
+            self.upgrade_by(at);
         }
     }
 }

@@ -2,6 +2,7 @@
 //! them.
 
 use meetpoint_proto::{NatDepth, NodeId, SortedMap};
+use rand_chacha::rand_core::Rng;
 
 /// The TTL of an opener: the node's own NAT forwards it, and the next router drops it. Each further
 /// NAT needs another hop. If their number is unknown, each failure adds one.
@@ -21,6 +22,7 @@ struct Attempts {
     failures: u8,
     /// The flows that tickets have created since the last failure.
     flows: u32,
+    seed: Option<u64>,
 }
 
 impl History {
@@ -36,7 +38,8 @@ impl History {
     /// Records an attempt that has failed although it was carried out completely.
     pub(super) fn record_failure(&mut self, peer: NodeId) {
         let attempts = self.entry(peer);
-        *attempts = Attempts { failures: attempts.failures.saturating_add(1), flows: 0 };
+        attempts.failures = attempts.failures.saturating_add(1);
+        attempts.flows = 0;
     }
 
     /// Records the flows of a ticket that has not found a direct path.
@@ -48,6 +51,12 @@ impl History {
     /// Returns the flows that earlier tickets have contributed to the current attempt.
     pub(super) fn flows(&self, peer: &NodeId) -> u32 {
         self.0.get(peer).map_or(0, |attempts| attempts.flows)
+    }
+
+    /// Returns the seed that selects the ports to guess. All attempts use the same ports, which
+    /// are as likely as any others, but do not need further entries in the router.
+    pub(super) fn seed(&mut self, peer: NodeId, rng: &mut impl Rng) -> u64 {
+        *self.entry(peer).seed.get_or_insert_with(|| rng.next_u64())
     }
 
     /// Returns the TTL of packets that must open this node's NAT without reaching the peer's.

@@ -91,12 +91,22 @@ impl PathAgent {
         let counts = |behavior: NatBehavior| matches!(behavior.allocator, Some(Allocator::Sequential { .. }));
         punch.has_sequential_ports = own.is_some_and(counts);
         open_nats(cx, punch, start, introduced);
-        Self::queue_guesses(cx, punch, start, introduced);
+        self.queue_guesses(cx, punch, start, introduced);
     }
 
     /// Prepares the port guesses that the plan requires, for [`Self::start_guesses`] to start.
-    fn queue_guesses(cx: &mut Context<'_>, punch: &mut Punch, start: Instant, introduced: &TicketParams) {
+    fn queue_guesses(
+        &self,
+        cx: &mut Context<'_>,
+        punch: &mut Punch,
+        start: Instant,
+        introduced: &TicketParams,
+    ) {
         let (Some(own), Some(peer)) = (&introduced.own, &introduced.peer) else { return };
+        if matches!(punch.plan, Plan::Checks | Plan::Relay(_)) {
+            return;
+        }
+
         let observed = introduced.candidates.iter().find(|candidate| {
             let is_observed = candidate.kind == CandidateKind::Srflx && candidate.addr.is_ipv4();
             is_observed && cx.network.may_probe(candidate.addr)
@@ -105,7 +115,8 @@ impl PathAgent {
         // A window counts on the very address that was observed.
         let window = introduced.window.filter(|window| window.ip == observed.ip());
         let setting = Setting { own, peer, window, observed };
-        let mut guesses = Guesses::new(punch.plan, &setting, start, cx.rng);
+        let seed = cx.budget.history.seed(self.peer, cx.rng);
+        let mut guesses = Guesses::new(punch.plan, &setting, start, seed);
 
         // After an early packet, the peer may send its guesses from another port than the observed
         // one. It advertises that port as its last mapped candidate.
