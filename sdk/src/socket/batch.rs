@@ -9,6 +9,10 @@
 //! A batch appears on the wire as a burst, which can overflow the short queues of slow links.
 //! Batching is therefore enabled only for tasks that send at least one full batch per millisecond.
 //! Linux uses the same rule to size TCP segments.
+//!
+//! The same runtime also [coalesces](coalesce) the small writes of concurrent tasks.
+
+mod coalesce;
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -26,9 +30,11 @@ use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, UdpPoller};
 use tokio::sync::Notify;
 use web_time::{Duration, Instant};
 
+use super::jumbo::BASE_PACKET_LEN;
 use super::last_packet;
 use crate::clock;
 use crate::tasks::Runtimes;
+use coalesce::Coalescer;
 
 /// The datagrams in one of quinn's transmits, if it has more to send.
 const FULL_TRANSMIT_SEGMENTS: usize = 10;
@@ -75,6 +81,8 @@ struct Batch {
     bytes: Vec<u8>,
     /// The last transmit was full, so QUIC probably has more.
     is_growing: bool,
+    /// Whether the last transmit of the current poll had room for more data.
+    is_last_short: bool,
     rate: RateMeter,
 }
 
@@ -117,6 +125,8 @@ impl Batch {
         send: impl Fn(&Transmit<'_>) -> io::Result<()>,
     ) -> io::Result<()> {
         let Transmit { destination, ecn, contents, segment_size, .. } = *transmit;
+        self.is_last_short = contents.len() < BASE_PACKET_LEN.into();
+
         if !self.takes(transmit, max_segments) {
             self.flush(&send)?;
         }
@@ -179,8 +189,13 @@ impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
         let socket = Arc::clone(&self.socket);
         let hurry = Arc::clone(&self.hurry);
         let writable = Arc::clone(&socket).create_io_poller();
-        let mut task =
-            Task { future, writable, socket: Arc::clone(&socket), runtimes: Arc::clone(&self.runtimes) };
+        let mut task = Task {
+            future,
+            writable,
+            socket: Arc::clone(&socket),
+            runtimes: Arc::clone(&self.runtimes),
+            coalescer: Coalescer::default(),
+        };
         // Without the box, each enclosing future would reserve room for a copy of this one.
         let batching = Box::pin(BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx))));
         let (running, abort) =
@@ -238,6 +253,7 @@ struct Task<S> {
     future: Pin<Box<dyn Future<Output = ()> + Send>>,
     socket: Arc<S>,
     writable: Pin<Box<dyn UdpPoller>>,
+    coalescer: Coalescer,
     runtimes: Arc<Runtimes>,
 }
 
@@ -245,6 +261,12 @@ impl<S: BatchSocket> Task<S> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.runtimes.has_moved() {
             self.socket.move_to_current_runtime();
+        }
+
+        let started = clock::now();
+        if self.coalescer.should_yield(started) {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
         }
 
         let is_growing = || BATCH.with(|batch| std::mem::take(&mut batch.borrow_mut().is_growing));
@@ -260,6 +282,10 @@ impl<S: BatchSocket> Task<S> {
                 batch.bytes = Vec::new();
             } else if let Poll::Ready(Ok(())) = self.writable.as_mut().poll_writable(cx) {
                 cx.waker().wake_by_ref();
+            }
+
+            if std::mem::take(&mut batch.is_last_short) {
+                self.coalescer.on_short_packet(started, clock::now());
             }
         });
         outcome
