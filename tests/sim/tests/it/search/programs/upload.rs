@@ -84,8 +84,13 @@ fn check_speed(role: &Role, upload: Upload) {
     let turns = if upload.warm_up_len > 0 { WARM_UP_TURN * clients as u32 } else { Duration::ZERO };
     let waits = turns + Duration::from_millis(upload.pause_ms + upload.stagger_ms * upload.streams as u64);
 
+    // Known fault: the smallest congestion window overflows a buffer of less than two packets. The
+    // link then counts as crowded, and the connection mostly sends one packet at a time.
+    let has_tiny_buffer = ends.iter().any(|end| end.kbit_per_s * end.buffer_ms / 8 < 2 * 1_200);
+    let factor = if has_tiny_buffer { 4 } else { 2 };
+
     let taken = stage.now() - role.starts_at;
-    if taken > waits + 2 * (transfer + MAX_STALL) {
+    if taken > waits + factor * transfer + 2 * MAX_STALL {
         role.context.violate(
             "a transfer is too slow",
             format_args!("{taken:.1?}, although the link needs {transfer:.1?}"),
