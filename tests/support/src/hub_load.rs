@@ -29,17 +29,27 @@ impl Worker {
     pub fn run(&mut self, command: &str) -> Tally {
         let mut tally = Tally::default();
 
-        if writeln!(self.commands, "{command}").is_ok() {
-            for line in (&mut self.results).lines().map_while(Result::ok) {
-                if line == "done" {
-                    return tally;
-                }
-                tally.count(&line);
-            }
+        if !self.run_with(command, |line| tally.count(&line)) {
+            tally.count("error the worker process has exited");
+        }
+        tally
+    }
+
+    /// Runs a command, and passes each line of its output to `on_line`. Returns `false` if the
+    /// process exits before the command is complete.
+    pub fn run_with(&mut self, command: &str, mut on_line: impl FnMut(String)) -> bool {
+        if writeln!(self.commands, "{command}").is_err() {
+            return false;
         }
 
-        tally.count("error the worker process has exited");
-        tally
+        for line in (&mut self.results).lines().map_while(Result::ok) {
+            if line == "done" {
+                return true;
+            }
+            on_line(line);
+        }
+
+        false
     }
 
     /// Sends SIGKILL, and waits until the process has exited.

@@ -20,9 +20,11 @@ use super::lines::LinesArgs;
 use super::logs::LogsArgs;
 use super::matrix::MatrixArgs;
 use super::members::MembersArgs;
+use super::mesh::MeshArgs;
 use super::messages::MessagesArgs;
 use super::messages::kills::{KillsArgs, MemberArgs};
 use super::messages::spread::SpreadArgs;
+use super::overhead::OverheadArgs;
 use super::pages::PagesArgs;
 use super::program::program;
 use super::reach::ReachArgs;
@@ -69,6 +71,13 @@ pub enum Command {
     /// Let nodes behind all kinds of NAT meet, each kind with each, and print which pairs meet and how soon. Needs
     /// root.
     Matrix(MatrixArgs),
+    /// Count the direct paths among twenty nodes that all dial each other. Needs root.
+    Mesh(MeshArgs),
+    /// Run one member process of `mesh`.
+    #[command(hide = true)]
+    MeshMember,
+    /// Compare round trips and requests on a LAN with plain quinn. Needs root.
+    Overhead(OverheadArgs),
     /// Register a public seed in a private cluster, and time the upgrade of its nodes behind NATs. Needs root.
     Upgrade(UpgradeArgs),
     /// Count the round trips of new connections over an existing path, and of leaving. Needs root.

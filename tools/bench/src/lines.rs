@@ -194,6 +194,7 @@ fn download(rig: &Rig<'_>, case: Case, mut echo: Pipe, duration: Duration) -> io
         downloads.push(rig.open_as(&Contestant::Cubic, DOWNLOAD)?);
     }
 
+    let cpu_before = rig.cpu_time(&downloads[0])?;
     let end = Instant::now() + duration;
     let mut trips = Vec::new();
     let received: Vec<usize> = thread::scope(|scope| {
@@ -207,11 +208,17 @@ fn download(rig: &Rig<'_>, case: Case, mut echo: Pipe, duration: Duration) -> io
         reading.into_iter().map(|one| one.join().expect("no panic")).collect::<io::Result<_>>()
     })?;
 
+    let cpu_after = rig.cpu_time(&downloads[0])?;
+    let megabits = 8e-6 * received[0] as f64;
+
     let rate = |(name, bytes)| figure(name, 8e-6 * bytes as f64 / duration.as_secs_f64(), 1);
     let mut figures: Vec<_> = ["Mbit/s", "competing Mbit/s"].into_iter().zip(received).map(rate).collect();
     trips.sort();
     figures.push(figure("echo, median ms", 1e3 * trips[trips.len() / 2].as_secs_f64(), 0));
     figures.push(figure("echo, longest ms", 1e3 * trips[trips.len() - 1].as_secs_f64(), 0));
     figures.push(figure("dropped at the bottleneck, %", rig.overflow_percent(), 1));
+    if let Some((before, after)) = cpu_before.zip(cpu_after) {
+        figures.push(figure("CPU ms/Mbit", 1e3 * after.saturating_sub(before).as_secs_f64() / megabits, 2));
+    }
     Ok(figures)
 }

@@ -8,8 +8,8 @@ fn main() -> ExitCode {
     use meetpoint_bench::args::{Cli, Command};
     use meetpoint_bench::program::program;
     use meetpoint_bench::{
-        blocks, connections, detours, forgetful, hub, ingress, joins, lines, logs, matrix, members, messages,
-        pages, reach, room_messages, run, sdk, services, socket, upgrade,
+        blocks, connections, detours, forgetful, hub, ingress, joins, lines, logs, matrix, members, mesh,
+        messages, overhead, pages, reach, room_messages, run, sdk, services, socket, upgrade,
     };
     use meetpoint_faults::{self as faults, kept};
 
@@ -26,6 +26,9 @@ fn main() -> ExitCode {
         Command::Sender(args) => kept::send(&args),
         Command::Logs(args) => logs::run(&args),
         Command::Matrix(args) => matrix::run(&args),
+        Command::Mesh(args) => mesh::run(&args),
+        Command::MeshMember => mesh::member::run(),
+        Command::Overhead(args) => overhead::run(&args),
         Command::Upgrade(args) => upgrade::run(&args),
         Command::Connections(args) => connections::run(&args),
         Command::Lines(args) => lines::run(&args),

@@ -10,12 +10,13 @@ use iroh::{Endpoint, EndpointAddr, RelayUrl, SecretKey};
 
 use crate::{OFFER_KEY, Outcome, PROTOCOL, bind};
 
-struct Node {
-    endpoint: Endpoint,
-    relay: RelayUrl,
+#[derive(Clone)]
+pub(crate) struct Node {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) relay: RelayUrl,
 }
 
-async fn start(key: SecretKey) -> Outcome<Node> {
+pub(crate) async fn start(key: SecretKey) -> Outcome<Node> {
     let address: SocketAddr = std::env::var("BENCH_RELAY").map_err(|_| "BENCH_RELAY is not set")?.parse()?;
     let (endpoint, relay) = bind(address, key).await?;
     Ok(Node { endpoint, relay })
@@ -48,7 +49,7 @@ async fn connect(node: &Node) -> Outcome<Connection> {
     Ok(node.endpoint.connect(hub, PROTOCOL).await?)
 }
 
-fn is_direct(connection: &Connection) -> bool {
+pub(crate) fn is_direct(connection: &Connection) -> bool {
     connection.paths().iter().any(|path| path.is_selected() && path.is_ip())
 }
 

@@ -3,9 +3,11 @@
 //! `relay ADDRESS` serves at a TCP and UDP port. `offer RELAY PORT` connects each stream to a local port. `pipe RELAY` connects standard input
 //! and output to that offer.
 //!
-//! `hub` runs the commands of the hub benchmark, using the relay at the address in `BENCH_RELAY`.
+//! `hub` and `mesh-member` run the commands of those benchmarks, using the relay at the address in
+//! `BENCH_RELAY`.
 
 mod hub;
+mod mesh;
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -31,7 +33,8 @@ async fn main() -> Outcome {
         ["offer", relay, port] => offer(relay.parse()?, port.parse()?).await,
         ["pipe", relay] => pipe(relay.parse()?).await,
         ["hub"] => hub::workload::run().await,
-        _ => Err("expected `relay ADDRESS`, `offer RELAY PORT`, `pipe RELAY` or `hub`".into()),
+        ["mesh-member"] => mesh::workload::run().await,
+        _ => Err("expected `relay ADDRESS`, `offer RELAY PORT`, `pipe RELAY`, `hub` or `mesh-member`".into()),
     }
 }
 

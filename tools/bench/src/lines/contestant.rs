@@ -4,12 +4,13 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
 use meetpoint_test_support::binary::Server;
 use meetpoint_test_support::command::{shell, started};
 use meetpoint_test_support::harness::delay::SlowSwitch;
+use meetpoint_test_support::harness::meter::Meter;
 use meetpoint_test_support::lab::runtime_on;
 use meetpoint_test_support::line::Bottleneck;
 use meetpoint_test_support::networks::{PROXY_PORT, Site, without_proxy};
@@ -170,6 +171,15 @@ impl<'a> Rig<'a> {
     /// Returns the percentage of frames that the bottleneck has dropped for exceeding its rate.
     pub(super) fn overflow_percent(&self) -> f64 {
         self.bottleneck.lock().unwrap_or_else(PoisonError::into_inner).overflow_percent()
+    }
+
+    /// Returns the CPU time that the two nodes of a download have used so far. There is none for
+    /// TCP, whose work is done by the kernel, or if a proxy is involved.
+    pub(super) fn cpu_time(&self, download: &Pipe) -> io::Result<Option<Duration>> {
+        let Some(sender) = self.processes.last().filter(|_| !self.case.uses_proxy()) else { return Ok(None) };
+
+        let times = [sender.id(), download.0.id()].into_iter().map(|id| Meter::new(id)?.cpu());
+        times.sum::<Result<_, _>>().map(Some).map_err(io::Error::other)
     }
 
     /// Starts the contestant's process on the laptop, and waits for the response to its first byte.

@@ -52,7 +52,7 @@ impl Deployment {
     }
 
     /// Starts the deployment for nodes of these kinds, and waits until they can join.
-    pub(super) fn start(
+    pub(crate) fn start(
         self,
         lab: &mut Lab,
         program: &Path,
@@ -98,14 +98,14 @@ impl fmt::Display for Deployment {
 }
 
 /// The processes of a running deployment.
-pub(super) struct Infrastructure {
+pub(crate) struct Infrastructure {
     servers: Vec<(Server, Host)>,
     seed: Option<Process>,
     directory: TempDir,
 }
 
 impl Infrastructure {
-    pub(super) fn join_token(&self) -> String {
+    pub(crate) fn join_token(&self) -> String {
         self.first().join_token()
     }
 
