@@ -116,7 +116,8 @@ pub(crate) struct Mux {
     local: SyntheticAddr,
     /// Which family is read first; it alternates, so that neither starves the other.
     v6_first: AtomicBool,
-    /// Whether a socket has rejected a datagram since both were last found writable.
+    /// Whether the sockets have to be found writable before the next transmit. That is the case at
+    /// the start, and after one of them has rejected a datagram.
     is_full: AtomicBool,
     /// Whether the sockets have moved to another runtime.
     has_moved: AtomicBool,
@@ -172,7 +173,7 @@ impl Mux {
             forwarding: Forwarding::default(),
             local: SyntheticAddr::of(local),
             v6_first: AtomicBool::new(false),
-            is_full: AtomicBool::new(false),
+            is_full: AtomicBool::new(true),
             has_moved: AtomicBool::new(false),
             waiters: Waiters::default(),
         };
