@@ -16,8 +16,8 @@ pub(super) const GUESS_INTERVAL: Duration = Duration::from_micros(1_500);
 const MAX_LAG: Duration = Duration::from_millis(15);
 /// How long Linux remembers a UDP flow that has received no response.
 const FLOW_LIFETIME: Duration = Duration::from_secs(30);
-/// The number of flows that guesses may occupy. A cheap router holds 4,096, and
-/// drops the traffic of other applications when its table is full.
+/// The number of flows that guesses may occupy. A cheap router holds 4,096, and drops the traffic
+/// of other applications when its table is full.
 const MAX_FLOWS: u32 = 3_500;
 /// The number of flows that a successful attempt typically needs if both nodes are busy.
 const TYPICAL_FLOWS: u32 = 256;
@@ -59,17 +59,19 @@ impl GuessPace {
         slot
     }
 
+    /// Returns whether this many further flows stay within the limit at the given time.
+    pub(super) fn has_room(&self, at: Instant, flows: u32) -> bool {
+        let held: u32 = self.held.values().filter(|held| at < held.until).map(|held| held.flows).sum();
+        held + flows <= MAX_FLOWS
+    }
+
     /// Reserves a time at which to repeat an attempt that has not had its share of guesses. The
     /// retries of all peers are spaced at the rate that the router can sustain. Returns `None` if
     /// there is no such time before `latest`.
     pub(super) fn reserve_retry(&mut self, earliest: Instant, latest: Instant) -> Option<Instant> {
-        let flows_at = |at: Instant| -> u32 {
-            self.held.values().filter(|held| at < held.until).map(|held| held.flows).sum()
-        };
-
         let earliest = self.next_retry.map_or(earliest, |at| at.max(earliest));
         let times = self.held.values().map(|held| held.until.max(earliest)).chain([earliest]);
-        let at = times.filter(|at| *at < latest && flows_at(*at) + TYPICAL_FLOWS <= MAX_FLOWS).min()?;
+        let at = times.filter(|at| *at < latest && self.has_room(*at, TYPICAL_FLOWS)).min()?;
 
         self.next_retry = Some(at + FLOW_LIFETIME * TYPICAL_FLOWS / MAX_FLOWS);
         Some(at)

@@ -53,8 +53,13 @@ impl History {
         self.0.get(peer).map_or(0, |attempts| attempts.flows)
     }
 
-    /// Returns the seed that selects the ports to guess. All attempts use the same ports, which
-    /// are as likely as any others, but do not need further entries in the router.
+    /// Makes the next ticket guess other ports.
+    pub(super) fn discard_seed(&mut self, peer: NodeId) {
+        self.entry(peer).seed = None;
+    }
+
+    /// Returns the seed that selects the ports to guess. Repeating earlier guesses needs no further
+    /// entries in the router.
     pub(super) fn seed(&mut self, peer: NodeId, rng: &mut impl Rng) -> u64 {
         *self.entry(peer).seed.get_or_insert_with(|| rng.next_u64())
     }

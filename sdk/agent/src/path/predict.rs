@@ -9,7 +9,7 @@ use web_time::{Duration, Instant};
 
 use super::context::Context;
 use super::guesses::{Guesses, Setting, guessed_after};
-use super::plan::{Plan, plan};
+use super::plan::{GUESSED_PORTS, Plan, plan};
 use super::punch::{MAX_CANDIDATES, Punch};
 use super::{PathAgent, TicketParams};
 use crate::api::CandidatePair;
@@ -115,6 +115,13 @@ impl PathAgent {
         // A window counts on the very address that was observed.
         let window = introduced.window.filter(|window| window.ip == observed.ip());
         let setting = Setting { own, peer, window, observed };
+
+        // Other ports are more promising, but the previous ones are better than waiting for room.
+        let is_continuation = self.tickets.values().any(Punch::is_guessing);
+        if !is_continuation && cx.budget.guesses.has_room(start, GUESSED_PORTS.into()) {
+            cx.budget.history.discard_seed(self.peer);
+        }
+
         let seed = cx.budget.history.seed(self.peer, cx.rng);
         let mut guesses = Guesses::new(punch.plan, &setting, start, seed);
 
