@@ -116,9 +116,6 @@ pub(crate) struct Mux {
     local: SyntheticAddr,
     /// Which family is read first; it alternates, so that neither starves the other.
     v6_first: AtomicBool,
-    /// Whether the sockets have to be found writable before the next transmit. That is the case at
-    /// the start, and after one of them has rejected a datagram.
-    is_full: AtomicBool,
     /// Whether the sockets have moved to another runtime.
     has_moved: AtomicBool,
     waiters: Waiters,
@@ -173,7 +170,6 @@ impl Mux {
             forwarding: Forwarding::default(),
             local: SyntheticAddr::of(local),
             v6_first: AtomicBool::new(false),
-            is_full: AtomicBool::new(true),
             has_moved: AtomicBool::new(false),
             waiters: Waiters::default(),
         };
@@ -519,10 +515,7 @@ impl BatchSocket for Mux {
     fn send_batch(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         let remote = transmit.destination;
         match self.family_of(remote).map(|family| family.try_send(transmit)) {
-            Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {
-                self.is_full.store(true, Ordering::Relaxed);
-                return Err(error);
-            }
+            Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
             Some(Err(error)) => {
                 count(&self.counters.send_failed, 1);
                 tracing::trace!(%remote, %error, "send failed");
@@ -615,15 +608,9 @@ impl UdpPoller for Poller {
             *has_moved = true;
         }
 
-        // QUIC asks before each transmit, and asks again if that fails.
-        if wait.is_none() && !mux.is_full.load(Ordering::Relaxed) {
-            return Poll::Ready(Ok(()));
-        }
-
         let future = wait.get_or_insert_with(|| Box::pin(Arc::clone(mux).writable()));
         let outcome = ready!(future.as_mut().poll(cx));
         *wait = None;
-        mux.is_full.store(false, Ordering::Relaxed);
         Poll::Ready(outcome)
     }
 }
