@@ -137,6 +137,9 @@ impl Acceptor {
                     Arc::clone(&self.paths),
                 ));
             }
+            // Losing a path also ends the peer's admission. The peer retransmits its packet, which
+            // is accepted once the path has been restored.
+            Some(peer) if self.paths.route_to(&peer).is_none() => incoming.ignore(),
             _ => {
                 tracing::debug!(from = %incoming.remote_address(), "incoming connection refused");
                 incoming.refuse();

@@ -1,6 +1,10 @@
 //! Tests of which peers are accepted and which are refused.
 
+use meetpoint_agent::CandidatePair;
+
 use super::*;
+use crate::socket::mux::Evidence;
+use crate::socket::paths::Route;
 
 #[tokio::test]
 async fn a_peer_without_the_pinned_key_is_an_error() {
@@ -88,4 +92,31 @@ async fn a_stranger_does_not_reach_quic() {
 
     b.path(a.id, a.addr());
     connect(&a, &mut b).await;
+}
+
+#[tokio::test]
+async fn handshake_waits_while_the_accepting_side_has_lost_its_path() {
+    let a = Node::new(1);
+    let mut b = Node::new(2);
+    let route = Route::Direct(a.addr());
+    introduce(&a, &b);
+    b.allowlist.revoke(&a.id);
+    b.mux.paths().remove(&a.id);
+
+    // A head start can outlast the attempt that began it.
+    assert!(b.mux.begin_head_start(clock::now(), &a.id, route, Evidence::Check));
+    b.mux.accept_client_hello(clock::now(), &a.id, route);
+
+    let restoring = async {
+        let ignored = || b.quic.endpoint.stats().ignored_handshakes;
+        wait_until("the first packet has been ignored", || ignored() > 0).await;
+
+        assert!(b.allowlist.admit(a.id));
+        b.mux.paths().set(&a.id, CandidatePair::main(a.addr())).unwrap();
+        b.mux.end_head_start(&a.id);
+    };
+    let connecting = async { a.quic.connect_by_default(&b.id, MIN_INITIAL_RTT).await.unwrap() };
+
+    let (_connection, accepted, ()) = tokio::join!(connecting, b.acceptor.accept(), restoring);
+    assert_eq!(accepted.unwrap().0, a.id);
 }
