@@ -205,8 +205,8 @@ impl Flow {
         }
     }
 
-    /// Sends a probe when the peer stops discarding packets. Its acknowledgement reveals the losses
-    /// long before QUIC's own timer, which has kept doubling.
+    /// Sends a probe when the peer has regained its path or stops discarding packets. Its
+    /// acknowledgement reveals the losses long before QUIC's own timer, which has kept doubling.
     ///
     /// It also lists the newest streams, which the peer cannot see if they have had no credit.
     async fn resume_sending(&self, connection: &Connection) -> Infallible {

@@ -21,6 +21,7 @@ use quinn::Connection;
 use web_time::Duration;
 
 use super::congestion::Signals;
+use super::datagrams::mark::{NUDGE, RESUME};
 use super::datagrams::nudge;
 use super::{SessionInfo, phrases};
 use crate::clock;
@@ -131,7 +132,7 @@ async fn follow(
                 // Idle connections are skipped, because hundreds of probes would slow down the new
                 // path enough to cause yet another change.
                 let traffic = Traffic::of(connection);
-                resume(connection).await;
+                resume(connection, &RESUME).await;
                 settled = Some(traffic);
             }
 
@@ -161,7 +162,7 @@ async fn resume_after_pauses(connection: &Connection) -> Infallible {
     let signals = Signals::of(connection);
     loop {
         signals.rtt_inflated().await;
-        resume(connection).await;
+        resume(connection, &NUDGE).await;
     }
 }
 
@@ -203,7 +204,10 @@ fn is_same_path(old: Route, new: Route) -> bool {
 /// An acknowledged probe shows QUIC which packets were lost. The first probes may be lost too,
 /// because the peer finds its end of the path a little later. Further probes give QUIC the samples
 /// that correct its round-trip estimate.
-async fn resume(connection: &Connection) {
+///
+/// `probe` is sent until the first acknowledgement. [`RESUME`] makes the peer send a probe too,
+/// because its timer has also backed off, and it may not have noticed the outage.
+async fn resume(connection: &Connection, mut probe: &'static [u8]) {
     let signals = Signals::of(connection);
     let mut acknowledged = signals.acknowledged();
     let mut interval = (connection.min_rtt() * 2).clamp(MIN_PROBE_INTERVAL, MAX_PROBE_INTERVAL);
@@ -211,14 +215,16 @@ async fn resume(connection: &Connection) {
 
     for _ in 0..MAX_PROBES {
         let sent = Some(clock::now());
-        if !nudge(connection) {
+        if connection.send_datagram(probe.into()).is_err() {
             return;
         }
 
         if timeout(interval, acknowledged.wait_for(|newest| *newest >= sent)).await.is_err() {
             interval = (interval * 2).min(MAX_PROBE_INTERVAL);
             signals.allow_probe();
-        } else if !signals.is_rtt_inflated() {
+        } else if signals.is_rtt_inflated() {
+            probe = &NUDGE;
+        } else {
             return;
         }
     }

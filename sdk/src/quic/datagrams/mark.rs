@@ -9,8 +9,8 @@ pub(crate) const MARK: u8 = 0xF7;
 pub(crate) const APPLICATION: u8 = 0;
 /// An empty part of a flow's packet, which completes none. The receiver only acknowledges it.
 pub(crate) const NUDGE: [u8; 2] = [MARK, 0xFF];
-/// Another empty part. A receiver that is short of memory uses it to request a [`NUDGE`] and
-/// the [`OPENED`] streams.
+/// Another empty part, which requests a [`NUDGE`] and the [`OPENED`] streams. It is sent after an
+/// outage, and by a receiver that is short of memory.
 pub(crate) const RESUME: [u8; 2] = [MARK, 0xFE];
 /// An invalid part, followed by the ID of the sender's newest stream of one kind.
 pub(crate) const OPENED: [u8; 3] = [MARK, 0xFF, 0x0F];
