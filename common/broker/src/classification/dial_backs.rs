@@ -61,6 +61,11 @@ impl Broker {
     pub(super) fn pass_test(&mut self, now: Instant, conn: ConnId, nonce: DialBackNonce) {
         let retest_at = now + self.limits.proof_review;
         let Some(presence) = self.presence_mut(conn) else { return };
+
+        // A busy machine can confirm a dial-back too late, which says nothing against its network.
+        if presence.classification.overdue_nonce.take_if(|overdue| *overdue == nonce).is_some() {
+            return self.repeat_missing_proof(now, conn);
+        }
         let Some(dial_back) = presence.classification.end_test(nonce) else { return };
 
         let is_first_proof = presence.addresses.is_unproven(dial_back.to);
@@ -81,6 +86,7 @@ impl Broker {
         let Stage::Testing(_, dial_back) = presence.classification.stage() else { return };
         let DialBack { nonce, to, occasion, is_conclusive, has_arrived } = **dial_back;
         presence.classification.end_test(nonce);
+        presence.classification.overdue_nonce = Some(nonce);
         presence.addresses.drop_claim();
 
         // A routine test only matters if a proven address has stopped receiving packets.
@@ -90,6 +96,14 @@ impl Broker {
             self.conclude(now, conn);
         }
         self.advance(now, conn);
+    }
+
+    /// Tests the member's addresses again, unless one of them is proven to be reachable.
+    pub(super) fn repeat_missing_proof(&mut self, now: Instant, conn: ConnId) {
+        if let Some(presence) = self.presence_mut(conn).filter(|presence| !presence.addresses.has_proof()) {
+            presence.addresses.reset_tests();
+            self.advance(now, conn);
+        }
     }
 
     /// Schedules the member's next routine test, if it needs any.

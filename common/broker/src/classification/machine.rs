@@ -143,12 +143,7 @@ impl Broker {
             Trigger::WokeUp => self.reevaluate(now, conn, ProbationStart::FirstFailure),
             Trigger::DialBackArrived(nonce) => self.pass_test(now, conn, nonce),
             Trigger::DialBackInconclusive(nonce) => state.note_inconclusive_arrival(nonce),
-            Trigger::WitnessAvailable => {
-                if !presence.addresses.has_proof() {
-                    presence.addresses.reset_tests();
-                    self.advance(now, conn);
-                }
-            }
+            Trigger::WitnessAvailable => self.repeat_missing_proof(now, conn),
             Trigger::UnsolicitedCheck(ticket) => {
                 state.note_unsolicited_check(ticket);
                 self.upgrade_to_open(now, conn);

@@ -192,9 +192,19 @@ impl Broker {
 
     /// Updates the list of sites for the other replicated servers that are currently up.
     pub(crate) fn set_servers(&mut self, now: Instant, servers: Vec<Arc<Site>>) {
-        if self.servers != servers {
-            self.servers = servers;
-            self.review_all_relays(now);
+        if self.servers == servers {
+            return;
+        }
+
+        let has_grown = servers.len() > self.servers.len();
+        self.servers = servers;
+        self.review_all_relays(now);
+
+        // Like a new seed, a new server can send dial-backs.
+        if has_grown {
+            for name in self.clusters.keys().cloned().collect::<Vec<ClusterName>>() {
+                self.repeat_missing_proofs(now, &name);
+            }
         }
     }
 

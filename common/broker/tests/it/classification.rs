@@ -172,6 +172,20 @@ fn a_public_cluster_wants_proof_within_a_minute() {
 }
 
 #[test]
+fn a_late_confirmation_repeats_the_test() {
+    let mut rig = Rig::new(EffectiveNetwork::Public);
+    let conn = rig.join(1, "20.0.0.11:5000", "20.0.0.11");
+    rig.observe(conn, "20.0.0.11:7000");
+    rig.live(2 * S);
+    prove(&mut rig, conn);
+    assert_eq!(rig.class(conn), Some((NetworkClass::PublicUndefined, Evidence::Observed)));
+
+    rig.live(8 * S);
+    prove(&mut rig, conn);
+    assert_eq!(rig.class(conn), Some((NetworkClass::PublicReachable, Evidence::Proven)));
+}
+
+#[test]
 fn a_proof_is_good_for_its_mapping_alone() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     let conn = rig.join(1, "20.0.0.11:5000", "10.0.1.2");

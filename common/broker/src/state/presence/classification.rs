@@ -20,6 +20,8 @@ pub(crate) struct Classification {
     /// The last ticket whose first check arrived unsolicited, according to the member.
     unsolicited: Option<TicketId>,
     last_dial_back: Option<Instant>,
+    /// The nonce of the last dial-back that was not confirmed in time.
+    pub(crate) overdue_nonce: Option<DialBackNonce>,
     /// When the member's proof, or the test of its declaration, is repeated.
     retest_at: Option<Instant>,
     /// Whether a port-mapped address has been tested before the interval had elapsed.
