@@ -114,6 +114,15 @@ impl Receiver {
             self.0.changed.notified().await;
         }
     }
+
+    /// Waits until the sender has been dropped. Frames may still be queued.
+    ///
+    /// This method is cancel safe.
+    pub async fn closed(&mut self) {
+        while !self.0.queue.lock().is_closed {
+            self.0.changed.notified().await;
+        }
+    }
 }
 
 impl Drop for Sender {

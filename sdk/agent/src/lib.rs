@@ -65,6 +65,7 @@ mod backoff;
 mod control;
 mod counters;
 pub mod data_channel;
+mod delay;
 mod env;
 mod keepalive;
 mod leases;

@@ -27,8 +27,8 @@
 //! 5. While data is flowing, the path measures routes through other peers. A route that is
 //!    consistently faster is used as a **detour** ([`detours`]).
 //! 6. The path is finished when it has no pairs and no tickets left ([`PathAgent::is_finished`]).
-//!    Its owner decides whether to request a new introduction. A path that was direct can also
-//!    recover without one ([`revival`]).
+//!    Its owner decides whether to request a new introduction. The path can also recover
+//!    without one ([`revival`]).
 //!
 //! If either node is a page, the only possible direct pair is a [`data_channel`].
 //!
@@ -90,6 +90,7 @@ use pairs::{Change, Pairs};
 pub use plan::{Forbidden, Plan, plan};
 use punch::Punch;
 use relay_choice::RelayChoice;
+use revival::LastPairs;
 use validation::{Cause, PathValidation};
 
 /// The backoff between attempts to upgrade a relayed path to a direct one. Each attempt requires a
@@ -306,8 +307,7 @@ pub(crate) struct PathAgent {
     peer: NodeId,
     keys: Keys,
     pairs: Pairs,
-    /// The direct pair that was most recently selected.
-    last_direct: Option<CandidatePair>,
+    last_pairs: LastPairs,
     tickets: SortedMap<TicketId, Punch>,
     validation: Option<PathValidation>,
     /// The earliest time at which a new connection can trigger another validation.
@@ -342,7 +342,7 @@ impl PathAgent {
             peer,
             keys: Keys::new(own, peer),
             pairs: Pairs::new(own < peer),
-            last_direct: None,
+            last_pairs: LastPairs::default(),
             tickets: SortedMap::default(),
             validation: None,
             next_reuse_validation: None,
@@ -390,6 +390,7 @@ impl PathAgent {
                 }
             }
             Input::AllocationLost(id) => {
+                self.last_pairs.retain(|pair| pair.base != Base::Relay(id));
                 let change = self.pairs.allocation_lost(id);
                 self.report_change(cx, change);
             }
@@ -458,7 +459,7 @@ impl PathAgent {
                 Timer::FailedRelays => self.retry_relays(),
                 Timer::Detours => self.measure_detours(now, cx),
                 Timer::Standby => self.restore_standby(now),
-                Timer::Revival => self.check_lost_pair(now, cx),
+                Timer::Revival => self.check_lost_pairs(now, cx),
                 Timer::ChannelDeadline => self.fail_channel(now, cx),
                 // `review_channel` takes the step that each of these timers has delayed.
                 Timer::Signal | Timer::ChannelCheck | Timer::ChannelBackoff => {}
@@ -624,7 +625,7 @@ impl PathAgent {
         match change {
             Change::None => {}
             Change::Selected(path) => {
-                self.remember(path);
+                self.last_pairs.remember(path);
                 self.push(Output::Path(self.path()));
                 if path.kind == PathKind::Direct && self.upgrade_backoff.take().is_some() {
                     self.timers.set(Timer::Upgrade, None);
@@ -695,7 +696,7 @@ impl PathAgent {
         self.upgrade_backoff = None;
         self.timers.set(Timer::Upgrade, None);
         self.is_held = false;
-        self.last_direct = None;
+        self.last_pairs = LastPairs::default();
 
         if self.pairs.retain(|_| false) == Change::Lost {
             self.push(Output::Path(None));

@@ -121,6 +121,8 @@ pub(crate) enum RelayEvent {
     /// The relay is working again after a failure. If it restarted, it no longer knows about the
     /// hole punching attempts in progress.
     Restored,
+    /// An allocation that was being replaced responds again, so its peers can stay on it.
+    Kept(AllocationId),
     /// An allocation has moved to this node's new NAT mapping.
     Moved(AllocationId),
     /// An allocation no longer exists, or peers should stop using it.
@@ -183,6 +185,9 @@ pub(crate) struct Relays {
     suspect_until: Option<Instant>,
     /// The most recent value of [`Demand::needs_stream`].
     keeps_stream: bool,
+    /// The stream that takes precedence over newer ones, because it has recovered before most of
+    /// its peers had moved.
+    recovered_stream: Option<AllocationId>,
     /// Allocations that are being drained, and when each stops accepting packets.
     retiring: SortedMap<AllocationId, Instant>,
     /// When to run the next step of replacing an allocation.
@@ -617,7 +622,7 @@ impl Relays {
                         self.events.push_back(RelayEvent::Channel { pair: pair(remote), channel: None });
                     }
                     ClientEvent::Silent => self.on_unresponsive(now, id),
-                    ClientEvent::Recovered => self.recovered(env, id),
+                    ClientEvent::Recovered => self.recovered(now, env, id),
                     ClientEvent::Failed { retry } => self.handle_failure(now, env, id, retry),
                 }
             }

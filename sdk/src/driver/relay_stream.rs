@@ -4,6 +4,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -23,8 +24,9 @@ use crate::socket::mux::Mux;
 const MAX_FRAME_LEN: usize = 4096;
 /// The bytes of one read: about a TLS record.
 const READ_BUFFER_LEN: usize = 16 << 10;
-/// How long one write may take. Longer, and the server does not read.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a write may take after the agent has closed the stream. Until then there is no limit,
+/// because the agent decides whether a stalled stream is worth waiting for.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Events of a stream, for the driver.
 #[derive(Debug)]
@@ -82,8 +84,16 @@ async fn open_and_carry(task: &StreamTask, mut frames: frame_queue::Receiver) ->
 
 async fn write(mut frames: frame_queue::Receiver, mut writer: impl AsyncWrite + Unpin) -> io::Result<()> {
     while let Some(batch) = frames.recv().await {
-        timeout(WRITE_TIMEOUT, writer.write_all(&batch.concat())).await??;
-        timeout(WRITE_TIMEOUT, writer.flush()).await??;
+        let mut writing = pin!(async {
+            writer.write_all(&batch.concat()).await?;
+            writer.flush().await
+        });
+
+        tokio::select! {
+            biased;
+            written = &mut writing => written?,
+            () = frames.closed() => timeout(DRAIN_TIMEOUT, writing).await??,
+        }
     }
     writer.shutdown().await
 }
@@ -126,4 +136,23 @@ fn take_frames(task: &StreamTask, buffer: &mut Vec<u8>) -> io::Result<Vec<Box<[u
 
     buffer.drain(..at);
     Ok(frames)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_write_only_fails_after_the_stream_was_closed() {
+        let (sender, frames) = frame_queue::channel();
+        let (writer, _reader) = tokio::io::duplex(1);
+        let mut writing = pin!(write(frames, writer));
+        assert!(sender.send(vec![0; 20]));
+
+        assert!(timeout(10 * DRAIN_TIMEOUT, &mut writing).await.is_err());
+
+        drop(sender);
+        let outcome = timeout(2 * DRAIN_TIMEOUT, writing).await.unwrap();
+        assert_eq!(outcome.unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
 }

@@ -34,6 +34,7 @@ impl World {
             Arrival::PeerEvent(peer_event) => self.peer_event(peer_event),
             // The server is dead.
             Arrival::AtServer { .. } | Arrival::ToServer { .. } if self.introducers.is_server_dead => {}
+            Arrival::ToServer { .. } if self.is_broker_stalled => {}
             Arrival::AtServerFromLan { listener, from, local, payload } => {
                 self.addressed_on_lan = Some(local);
                 self.arrive(Arrival::AtServer { listener, from, payload });

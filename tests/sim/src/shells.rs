@@ -47,7 +47,7 @@ impl World {
             match output {
                 Output::OpenControl { .. } => self.open_control(index),
                 // Each node knows one server, so only its failure justifies a trial.
-                Output::TryServer { .. } if self.introducers.is_server_dead => {}
+                Output::TryServer { .. } if self.introducers.is_server_dead || self.is_broker_stalled => {}
                 Output::TryServer { .. } => self.violations.push("a trial of no other server".to_owned()),
                 Output::CloseControl => self.close_control(index),
                 Output::LimitReached(_) | Output::PathRecovered { .. } => {}

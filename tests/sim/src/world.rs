@@ -182,6 +182,8 @@ pub struct World {
     pub(super) addressed_on_lan: Option<IpAddr>,
     /// Whether the server is cut off from the internet.
     pub is_server_offline: bool,
+    /// Whether the server ignores all control messages, while STUN and the relay keep working.
+    pub is_broker_stalled: bool,
     /// The number of introductions that the server has made.
     pub introductions: u64,
     /// The machines of whole nodes, and their connections to the server.
@@ -249,6 +251,7 @@ impl World {
             is_stun_blocked: false,
             addressed_on_lan: None,
             is_server_offline: false,
+            is_broker_stalled: false,
             introductions: 0,
             live: Attached::default(),
             passes: BTreeMap::new(),

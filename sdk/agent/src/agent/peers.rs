@@ -363,6 +363,7 @@ impl Agent {
         if !peer.path.may_revive() {
             self.peer_names.remove(&(folded_name(peer.name.as_str()), id));
             self.budget.sockets.set_used(id, SortedSet::default());
+            self.relays.release(now, id);
             self.peers.remove(&id);
             self.lost.remove(&id);
         } else if self.lost.insert(id) {
@@ -370,10 +371,7 @@ impl Agent {
         }
 
         if !was_lost {
-            self.relays.release(now, id);
-            for number in self.requests.of_roaming(id) {
-                self.drop_request(number);
-            }
+            self.cancel_reintroduction(id);
         }
     }
 

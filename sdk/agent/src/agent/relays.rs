@@ -43,6 +43,11 @@ impl Agent {
                     self.replace_relays(now);
                 }
                 RelayEvent::Restored => self.resend_repair_requests(now),
+                RelayEvent::Kept(id) => {
+                    for peer in self.peers_with_path(|path| path.depends_on(id)) {
+                        self.cancel_reintroduction(peer);
+                    }
+                }
                 RelayEvent::Moved(id) => self.feed_paths(now, || path::Input::AllocationMoved(id)),
                 RelayEvent::Lost(id) => self.feed_paths(now, || path::Input::AllocationLost(id)),
                 RelayEvent::Channel { pair, channel } => {
@@ -137,6 +142,11 @@ impl Agent {
                 let usage = if path.depends_on(id) { Use::Needed } else { Use::Replaceable };
                 let strongest = uses.get_or_insert(id, usage);
                 *strongest = usage.max(*strongest);
+            }
+
+            // An allocation over UDP is not kept for lost paths, because it blocks the socket.
+            if relays.is_stream(id) && self.peers.values().any(|peer| peer.path.may_revive_through(id)) {
+                uses.insert(id, Use::Needed);
             }
         }
 
@@ -333,9 +343,12 @@ impl Agent {
     /// Notes that an allocation works, if the response is for a check that was sent through it.
     fn record_relay_progress(&mut self, now: Instant, pair: CandidatePair, response: &Datagram<'_>) {
         if let Base::Relay(id) = pair.base
-            && self.budget.sent.get(&response.id()).is_some_and(|sent| sent.to == pair)
+            && let Some(sent) = self.budget.sent.get(&response.id()).filter(|sent| sent.to == pair)
         {
-            self.with_relays(now, |relays, cx| relays.for_allocation(id).on_check_response(now, cx.env, id));
+            let rtt = now.saturating_duration_since(sent.at);
+            self.with_relays(now, |relays, cx| {
+                relays.for_allocation(id).on_check_response(now, cx.env, id, rtt);
+            });
         }
     }
 }

@@ -213,6 +213,13 @@ impl Agent {
         }
     }
 
+    /// Cancels the request that [`Self::request_reintroduction`] has made.
+    pub(super) fn cancel_reintroduction(&mut self, peer: NodeId) {
+        for number in self.requests.of_roaming(peer) {
+            self.drop_request(number);
+        }
+    }
+
     /// Asks for an introduction, unless one is asked for already.
     pub(super) fn request_reintroduction(&mut self, now: Instant, peer: NodeId) {
         // An upgrade is not urgent, so it would keep waiting on a control connection that has stalled.

@@ -93,7 +93,7 @@ pub(crate) struct SentCheck {
     pub(crate) peer: NodeId,
     pub(super) ticket: TicketId,
     pub(crate) to: CandidatePair,
-    pub(super) at: Instant,
+    pub(crate) at: Instant,
     /// The check is a probe for a [black hole](super::black_hole).
     pub(super) is_padded: bool,
 }

@@ -28,6 +28,7 @@ use web_time::{Duration, Instant};
 
 use super::detours::is_worth_switching;
 use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
+use crate::delay::{MAX_DELAY, RecentDelay};
 use crate::small::SmallTimers;
 use crate::stun::Avoidance;
 use avoidance::Penalty;
@@ -39,14 +40,8 @@ pub(super) use standby::Via;
 const CONSENT_INTERVAL: Duration = Duration::from_secs(5);
 /// The interval between consent checks while a check is unanswered.
 const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The same for a peer that responds slowly. Treating an overloaded peer as unreachable would cause
-/// more checks and introductions, and keep it overloaded. Consent still expires within 30 seconds.
-const MAX_RETRY_INTERVAL: Duration = Duration::from_millis(2_400);
 /// A longer round trip usually means that a link or a node is overloaded.
 const SLOW_RTT: Duration = Duration::from_millis(300);
-/// A response that is this many times faster than the slowest recent one shows that a stall is
-/// over.
-const MAX_RTT_SPREAD: u32 = 16;
 /// The number of consecutive unanswered checks after which a pair is dropped. Reaching this limit
 /// usually takes five seconds. With 25% loss in each direction, a false positive occurs once every
 /// few hours.
@@ -199,8 +194,8 @@ pub(super) struct Pairs {
     inbound: VecDeque<CandidatePair>,
     /// The time of the next consent check on each pair.
     consent: SmallTimers<CandidatePair>,
-    /// A decaying maximum of the selected pair's RTT, up to [`MAX_RETRY_INTERVAL`].
-    peak_rtt: Duration,
+    /// How long the selected pair has recently taken to respond.
+    delay: RecentDelay,
     /// Whether either node is probably overloaded, so that unanswered checks prove little.
     pub(super) is_overloaded: bool,
 }
@@ -208,6 +203,12 @@ pub(super) struct Pairs {
 impl Pairs {
     pub(super) fn new(has_lower_id: bool) -> Self {
         Self { has_lower_id, ..Self::default() }
+    }
+
+    /// Returns the state for a lost path, which can still tell relayed pairs from direct ones.
+    pub(super) fn into_lost(self) -> Self {
+        let Self { has_lower_id, relays, direct_at_relay_ip, .. } = self;
+        Self { has_lower_id, relays, direct_at_relay_ip, ..Self::default() }
     }
 
     /// Frees the spare capacity that hole punching has left behind.
@@ -240,7 +241,8 @@ impl Pairs {
     /// Returns how long responses have recently taken if the path is slow, and zero otherwise.
     /// Repeating a check any sooner would add to the queue that delays it.
     pub(super) fn response_lag(&self) -> Duration {
-        if self.selected.is_some() && self.peak_rtt > SLOW_RTT { self.peak_rtt } else { Duration::ZERO }
+        let delay = self.delay.get();
+        if self.selected.is_some() && delay > SLOW_RTT { delay } else { Duration::ZERO }
     }
 
     /// Returns the smoothed RTT of the selected pair.
@@ -364,8 +366,7 @@ impl Pairs {
         self.rate_relay(now, response);
         self.update_pair(response, kind);
         if self.selected.is_none_or(|selected| selected == pair) {
-            let decayed = (self.peak_rtt * 3 / 4).min(response.rtt * MAX_RTT_SPREAD);
-            self.peak_rtt = response.rtt.clamp(decayed, MAX_RETRY_INTERVAL);
+            self.delay.record(response.rtt);
         }
 
         let interval = self.consent_interval(now, response);
@@ -388,8 +389,7 @@ impl Pairs {
 
     /// Returns whether data is still sent on `pair`, although it has stopped responding.
     pub(super) fn is_selected_but_unresponsive(&self, pair: CandidatePair) -> bool {
-        self.selected == Some(pair)
-            && self.valid.get(&pair).is_some_and(|valid| valid.unanswered >= FAILOVER_THRESHOLD)
+        self.selected == Some(pair) && self.is_silent(pair)
     }
 
     /// Creates or updates the state of the pair that a response arrived on.
@@ -586,7 +586,7 @@ impl Pairs {
     ///
     /// Pairs that are redundant or have been unresponsive for too long are dropped instead.
     pub(super) fn next_consent(&mut self, now: Instant) -> Option<(CandidatePair, u32)> {
-        let interval = CONSENT_RETRY_INTERVAL.max(self.peak_rtt);
+        let interval = CONSENT_RETRY_INTERVAL.max(self.delay.get());
 
         while let Some(pair) = self.consent.pop_due(now) {
             let is_redundant = self.is_redundant(now, pair);
@@ -595,7 +595,7 @@ impl Pairs {
             let extensions = (valid.unanswered + 1).saturating_sub(MAX_UNANSWERED);
             let may_extend = self.is_overloaded
                 && self.selected == Some(pair)
-                && interval * MAX_UNANSWERED + MAX_RETRY_INTERVAL * extensions <= OVERLOAD_TIMEOUT;
+                && interval * MAX_UNANSWERED + MAX_DELAY * extensions <= OVERLOAD_TIMEOUT;
 
             if (extensions > 0 && !may_extend) || is_redundant {
                 if !self.chosen.is_empty() {
@@ -607,7 +607,7 @@ impl Pairs {
 
             valid.unanswered += 1;
             let unanswered = valid.unanswered;
-            let delay = if extensions > 0 { MAX_RETRY_INTERVAL } else { interval };
+            let delay = if extensions > 0 { MAX_DELAY } else { interval };
             self.consent.set(pair, Some(now + delay));
             self.on_relay_check_due(now, pair);
 

@@ -1,32 +1,57 @@
-//! Restores a lost direct path without a new introduction.
+//! Restores a lost path without a new introduction.
 //!
-//! Consent expires after a few seconds of silence, for example while the peer is frozen or a cable
-//! is unplugged. A new introduction requires both nodes to reach a server, which may be down at the
-//! same time. While a connection is waiting, a node therefore keeps its keys, responds to the peer's
-//! checks, and occasionally checks the direct pair that it last used. It sends no data until such a
-//! check has succeeded.
+//! Consent expires after a few seconds of silence, for example while the peer or the relay is
+//! frozen, or a cable is unplugged. A new introduction requires both nodes to reach a server, which
+//! may be down at the same time, and a hub would need one for each of its peers. While a connection
+//! is waiting, a node therefore keeps its keys and channels, responds to the peer's checks, and
+//! occasionally checks the pairs that it last used. It sends no data until such a check has
+//! succeeded.
 
 use meetpoint_proto::NodeId;
 use web_time::{Duration, Instant};
 
 use super::{Context, PathAgent, Timer};
-use crate::api::{Base, Path, PathKind};
+use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
 
 /// The interval between checks of a lost pair. It exceeds the pause between two introductions,
 /// because a check could disturb the NAT mappings that hole punching is about to create.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-impl PathAgent {
-    /// Remembers a newly selected pair if it is direct.
+/// The pairs of each kind that were most recently selected.
+#[derive(Debug, Default)]
+pub(super) struct LastPairs {
+    direct: Option<CandidatePair>,
+    relayed: Option<CandidatePair>,
+}
+
+impl LastPairs {
     pub(super) fn remember(&mut self, path: Path) {
-        if path.kind == PathKind::Direct && matches!(path.pair.base, Base::Main | Base::Extra(_)) {
-            self.last_direct = Some(path.pair);
+        match (path.kind, path.pair.base) {
+            (_, Base::Carrier(_) | Base::DataChannel(_)) => {}
+            (PathKind::Direct, _) => self.direct = Some(path.pair),
+            (PathKind::Relayed, _) => self.relayed = Some(path.pair),
         }
     }
 
+    pub(super) fn retain(&mut self, keep: impl Fn(CandidatePair) -> bool) {
+        self.direct.take_if(|pair| !keep(*pair));
+        self.relayed.take_if(|pair| !keep(*pair));
+    }
+
+    fn iter(&self) -> impl Iterator<Item = CandidatePair> + use<> {
+        self.direct.into_iter().chain(self.relayed)
+    }
+}
+
+impl PathAgent {
     /// Returns whether the path could recover without a ticket.
     pub(crate) fn may_revive(&self) -> bool {
-        self.last_direct.is_some()
+        self.last_pairs.iter().next().is_some()
+    }
+
+    /// Returns whether the path is lost, but could recover through this allocation.
+    pub(crate) fn may_revive_through(&self, id: AllocationId) -> bool {
+        !self.is_open() && self.last_pairs.iter().any(|pair| pair.base == Base::Relay(id))
     }
 
     /// Discards all state of a finished path, except what is needed to revive it.
@@ -34,18 +59,23 @@ impl PathAgent {
         let finished = std::mem::replace(self, Self::new(own, self.peer));
 
         self.keys = finished.keys;
-        self.last_direct = finished.last_direct;
+        self.pairs = finished.pairs.into_lost();
+        self.last_pairs = finished.last_pairs;
+        self.is_relay_only = finished.is_relay_only;
+        self.is_cheap_to_punch = finished.is_cheap_to_punch;
         self.timers.set(Timer::Revival, Some(now + CHECK_INTERVAL));
     }
 
-    /// Checks the last direct pair, or forgets it if nothing is waiting for the path.
-    pub(super) fn check_lost_pair(&mut self, now: Instant, cx: &mut Context<'_>) {
+    /// Checks the last pairs, or forgets them if nothing is waiting for the path.
+    pub(super) fn check_lost_pairs(&mut self, now: Instant, cx: &mut Context<'_>) {
         if !self.is_finished() {
             return;
         }
 
-        self.last_direct.take_if(|pair| !cx.is_awaited || !cx.network.may_answer(pair.remote));
-        if let Some((pair, ticket)) = self.last_direct.zip(self.keys.proven()) {
+        self.last_pairs.retain(|pair| cx.is_awaited && cx.network.may_answer(pair.remote));
+        let Some(ticket) = self.keys.proven() else { return };
+
+        for pair in self.last_pairs.iter() {
             // A paced check is as good as a lost one.
             let _ = self.send_check(now, cx, ticket, pair);
             self.timers.set(Timer::Revival, Some(now + CHECK_INTERVAL));
@@ -54,7 +84,7 @@ impl PathAgent {
 
     /// Returns the extra socket that must stay open so that the path can be revived.
     pub(super) fn socket_for_revival(&self) -> Option<u16> {
-        match self.last_direct?.base {
+        match self.last_pairs.direct?.base {
             Base::Extra(number) if !self.is_open() => Some(number),
             _ => None,
         }

@@ -27,6 +27,7 @@ use meetpoint_proto::{SortedMap, Timers};
 use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, Socket};
+use crate::delay::RecentDelay;
 use crate::env::Env;
 use crate::stun::{Credential, TransactionId, TurnRequest};
 use numbers::Numbers;
@@ -159,6 +160,8 @@ pub(crate) struct Client {
     last_progress: Option<Instant>,
     /// The shortest round-trip time measured so far.
     round_trip: Option<Duration>,
+    /// How long peers have recently taken to respond through a stream.
+    pub(super) delay: RecentDelay,
     /// The error code that closed the allocation, or [`TIMED_OUT`].
     last_error: Option<u16>,
     /// The mobility ticket (RFC 8016).
@@ -198,6 +201,7 @@ impl Client {
             last_response: None,
             last_progress: None,
             round_trip: None,
+            delay: RecentDelay::default(),
             last_error: None,
             ticket: None,
             redirected_from: Vec::new(),
@@ -430,15 +434,18 @@ impl Client {
             match timer {
                 Timer::Transaction(id) => self.send_attempt(env, now, id),
                 Timer::Refresh => self.start_request(env, now, TurnRequest::Refresh(REQUESTED_LIFETIME), 0),
-                Timer::Silence => {
-                    self.is_silent = true;
-                    self.events.push_back(ClientEvent::Silent);
-                }
+                Timer::Silence => self.mark_silent(),
                 Timer::Peer(remote) => self.refresh_peer(env, now, remote),
             }
         }
 
         self.send_queued(env, now);
+    }
+
+    fn mark_silent(&mut self) {
+        if !std::mem::replace(&mut self.is_silent, true) {
+            self.events.push_back(ClientEvent::Silent);
+        }
     }
 
     /// Schedules a refresh halfway through the lifetime, which leaves time to recover from

@@ -6,9 +6,9 @@
 //!
 //! * If the relay does not confirm an allocation within about a second, the allocation is
 //!   considered unresponsive and another one is requested over a new stream. The unresponsive
-//!   allocation stays in use until it has been [replaced](super::replace), in case it recovers.
-//!   An allocation with many peers gets more time, and on a stream, the response of any peer counts
-//!   as a confirmation.
+//!   allocation stays in use until it has been [replaced](super::replace). If it recovers before
+//!   most of its peers have moved, the replacement is dropped instead. On a stream, the response of
+//!   any peer counts as a confirmation, and the deadline follows the delay of recent responses.
 //! * Streams that have not connected are redialed every few seconds rather than waiting for TCP's
 //!   retransmission timers. The agent also tries the next relay, if there is one.
 //! * If the relay cannot be reached, the node retries after one second. If the relay rejects the
@@ -26,10 +26,6 @@ const HURRY_TIME: Duration = Duration::from_secs(120);
 /// How long a relay may take to respond, in addition to two round trips. A request over UDP is
 /// sent three times within it.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(750);
-/// How much longer the relay may take for each 100 peer addresses of an allocation.
-const MARGIN_PER_100_ADDRESSES: Duration = Duration::from_millis(100);
-/// The upper bound of that margin, which lets a replacement start before the request times out.
-const MAX_REPLACEMENT_MARGIN: Duration = Duration::from_secs(6);
 /// The time between two races of streams, in addition to four round trips. Every transport has
 /// started by then.
 const REDIAL_MARGIN: Duration = Duration::from_secs(2);
@@ -87,20 +83,21 @@ impl Relays {
 
         let control_trip = self.control_trip();
         for client in self.clients.values_mut() {
-            let trip = client.round_trip().unwrap_or(control_trip);
+            let trip = client.round_trip().unwrap_or(control_trip).max(client.delay.get());
 
             // The STUN server's silence has already taken as long to detect.
             let is_blocked = self.udp == Udp::Blocked && client.is_granted() && !client.is_stream();
             let timeout = if is_blocked { Duration::ZERO } else { RESPONSE_MARGIN + 2 * trip };
-            client.verify(env, now, timeout + replacement_margin(client));
+            client.verify(env, now, timeout);
         }
     }
 
     /// Handles a peer's response to a check that was sent through this allocation.
-    pub(crate) fn on_check_response(&mut self, now: Instant, env: &mut Env, id: AllocationId) {
+    pub(crate) fn on_check_response(&mut self, now: Instant, env: &mut Env, id: AllocationId, rtt: Duration) {
         let Some(client) = self.clients.get_mut(&id).filter(|client| client.is_stream()) else { return };
 
         let was_silent = client.is_silent();
+        client.delay.record(rtt);
         client.record_progress(now);
         if was_silent {
             self.process_client_events(now, env);
@@ -169,24 +166,26 @@ impl Relays {
         self.next_retry = Some(now);
     }
 
-    /// Stops looking for a replacement, because a silent allocation has responded.
-    pub(super) fn recovered(&mut self, env: &mut Env, id: AllocationId) {
+    /// Stops replacing a silent allocation that has responded, unless it is too late for that.
+    pub(super) fn recovered(&mut self, now: Instant, env: &mut Env, id: AllocationId) {
         let Some(client) = self.clients.get(&id) else { return };
         let is_enough = !self.is_outdated(client) && (client.is_stream() || !self.keeps_stream);
 
-        if !client.is_stream() {
+        if client.is_stream() {
+            // Each peer that has to move needs a new introduction.
+            let newer = self.clients.values().filter(|other| other.id > id);
+            let moved = newer.map(Client::address_count).max();
+            let is_ahead = 2 * moved.unwrap_or(0) < client.address_count();
+            self.recovered_stream = (is_ahead && !self.retiring.contains_key(&id)).then_some(id);
+        } else {
             self.udp = Udp::Works;
         }
-        if is_enough {
+
+        if is_enough && !self.outgoing().contains(&id) {
             self.dial.cancel(env);
+            self.end_ungranted_streams(now, env);
+            self.events.push_back(RelayEvent::Kept(id));
         }
         self.events.push_back(RelayEvent::Candidates);
     }
-}
-
-/// Returns how much longer to wait for an allocation because of the cost of replacing it. Each peer
-/// would need a new introduction, which takes far longer for a hub than waiting out a short stall.
-fn replacement_margin(client: &Client) -> Duration {
-    let hundreds = u32::try_from(client.address_count() / 100).unwrap_or(u32::MAX);
-    MARGIN_PER_100_ADDRESSES.saturating_mul(hundreds).min(MAX_REPLACEMENT_MARGIN)
 }

@@ -98,14 +98,18 @@ impl Relays {
             |client: &&Client| client.is_granted() && client.is_alive() && !self.is_outdated(client);
         let good = self.clients.values().filter(is_good);
         let has_better = good.clone().any(|client| !client.is_stream());
-        let newest_stream = good.filter(|client| client.is_stream()).map(|client| client.id).max();
+        let streams = good.filter(|client| client.is_stream()).map(|client| client.id);
+        let best_stream = streams.max_by_key(|id| (Some(*id) == self.recovered_stream, *id));
+        let is_outranked = |client: &Client| {
+            best_stream.is_some_and(|best| client.id < best || (client.id > best && client.is_granted()))
+        };
 
         let alive = self.clients.values().filter(|client| !client.is_ending());
         let outgoing = alive.filter(|client| {
             self.retiring.contains_key(&client.id)
                 || self.is_outdated(client)
                 || (client.is_granted() && client.is_silent())
-                || (client.is_stream() && Some(client.id) < newest_stream)
+                || (client.is_stream() && is_outranked(client))
                 || (has_better && self.is_substitute(client))
         });
         outgoing.map(|client| client.id).collect()

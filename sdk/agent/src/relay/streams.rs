@@ -41,6 +41,10 @@ impl Relays {
         }
     }
 
+    pub(crate) fn is_stream(&self, id: AllocationId) -> bool {
+        self.clients.get(&id).is_some_and(Client::is_stream)
+    }
+
     pub(super) fn is_lasting_stream(&self, client: &Client) -> bool {
         client.is_stream() && client.is_alive() && !self.retiring.contains_key(&client.id)
     }

@@ -214,8 +214,11 @@ impl Client {
                 self.probe(env, now);
             }
             (TurnRequest::Refresh(_), _) if self.phase == Phase::Closing => self.phase = Phase::Closed,
-            // The stream is slow rather than broken. Closing it would disconnect all of its peers.
-            (TurnRequest::Refresh(_), TIMED_OUT) if self.is_granted() && self.is_congested(now) => {
+            // The stream may only be slow or stalled. Closing it would disconnect all of its peers.
+            (TurnRequest::Refresh(_), TIMED_OUT) if self.is_granted() && self.is_stream() => {
+                if !self.is_congested(now) {
+                    self.mark_silent();
+                }
                 self.probe(env, now);
             }
             // The allocation is gone, and a new one can be requested immediately.
@@ -246,7 +249,7 @@ impl Client {
 
     /// Returns whether the stream has made progress while a request was timing out.
     fn is_congested(&self, now: Instant) -> bool {
-        self.is_stream() && self.last_progress.is_some_and(|at| now < at + STREAM_TIMEOUT)
+        self.last_progress.is_some_and(|at| now < at + STREAM_TIMEOUT)
     }
 
     /// Returns whether the relay responded with an error, as opposed to being unreachable.

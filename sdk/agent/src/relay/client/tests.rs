@@ -392,7 +392,7 @@ fn a_stream_has_no_ticket() {
 }
 
 #[test]
-fn a_refresh_that_times_out_only_closes_a_stream_without_progress() {
+fn a_stream_without_progress_becomes_silent_but_keeps_its_allocation() {
     let mut rig = Rig::new(RelayLimits::default());
     let mut client = rig.client(access(1, 3600));
     rig.carry(&mut client);
@@ -406,7 +406,11 @@ fn a_refresh_that_times_out_only_closes_a_stream_without_progress() {
     assert_eq!(rig.unsent(), 2);
 
     client.handle_timeout(&mut rig.env, rig.now + 2 * STREAM_TIMEOUT);
-    assert_eq!(client.poll_event(), Some(ClientEvent::Failed { retry: RETRY_DELAY }));
+    assert_eq!(client.poll_event(), Some(ClientEvent::Silent));
+
+    client.record_progress(rig.now + 5 * STREAM_TIMEOUT);
+    assert_eq!(client.poll_event(), Some(ClientEvent::Recovered));
+    assert!(client.is_granted());
 }
 
 /// A client that has answered the challenge of its server and waits for its allocation.

@@ -1,5 +1,7 @@
 //! One node with many relayed peers.
 
+use meetpoint_agent::CandidatePair;
+
 use super::*;
 
 const DEVICES: u8 = 60;
@@ -87,20 +89,49 @@ fn has_replaced_allocation(world: &World) -> bool {
     world.nodes[0].agent.counters().allocations > 1
 }
 
+/// Returns the pair on which each device sends to the hub.
+fn device_pairs(world: &World) -> Vec<Option<CandidatePair>> {
+    let hub = world.nodes[0].id;
+    world.nodes[2..].iter().map(|device| device.paths.get(&hub).map(|path| path.pair)).collect()
+}
+
 #[test]
-fn a_large_hub_waits_out_stalls_that_make_a_small_one_replace_its_allocation() {
-    for (devices, is_replaced) in [(2, true), (150, false)] {
-        let mut world = hub(RESTRICTED, &[0], devices);
+fn a_hub_drops_the_replacement_if_its_stream_recovers_before_its_peers_have_moved() {
+    let mut world = hub(RESTRICTED, &[0], 5);
+    pause_ms(&mut world, 3_000);
+    let pairs = device_pairs(&world);
+    let [streams, _] = world.stream_count();
 
-        // A busy hub verifies its allocation once a second, so the stalls begin at various phases.
-        for round in 0..20 {
-            pause_ms(&mut world, 3_000 + 50 * u64::from(round));
-            world.stall_streams(0, Duration::from_millis(1_100));
-            verify_allocation(&mut world, round);
-        }
+    // No peer can be introduced to the new address.
+    world.is_broker_stalled = true;
+    world.stall_streams(0, Duration::from_secs(3));
+    verify_allocation(&mut world, REQUEST);
+    pause_ms(&mut world, 10_000);
 
-        assert_eq!(has_replaced_allocation(&world), is_replaced, "{devices} devices");
+    assert!(has_replaced_allocation(&world));
+    assert_eq!(world.stream_count()[0], streams);
+    assert_eq!(device_pairs(&world), pairs);
+}
+
+#[test]
+fn relayed_paths_revive_without_introductions() {
+    let mut world = hub(RESTRICTED, &[0], 5);
+    let pairs = device_pairs(&world);
+    for device in 2..world.nodes.len() {
+        world.input(0, Input::Stranded { peer: world.nodes[device].id, is_stranded: true });
     }
+
+    world.is_broker_stalled = true;
+    world.is_server_offline = true;
+    let are_all_lost = |world: &World| world.nodes.iter().all(|node| node.paths.is_empty());
+    assert!(world.run_until(world.now() + Duration::from_secs(60), are_all_lost));
+
+    // Only the relay returns.
+    world.is_server_offline = false;
+    pause_ms(&mut world, 5_000);
+
+    assert_eq!(device_pairs(&world), pairs);
+    assert_eq!(world.nodes[0].paths.len(), pairs.len());
 }
 
 #[test]
