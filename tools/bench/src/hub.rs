@@ -2,6 +2,7 @@
 //!
 //! The contestants run one after the other. Each gets a new lab for each scenario.
 
+mod outage;
 mod rig;
 mod scenarios;
 
@@ -16,6 +17,7 @@ use super::compare::Series;
 use super::program::program;
 use super::run::prepare;
 use super::table::medians;
+use outage::Outage;
 use rig::{Contestant, Rig};
 
 /// The arguments of `meetpoint-bench hub`.
@@ -33,6 +35,12 @@ pub struct HubArgs {
     /// The number of peers that are connected when the server stops responding in `stall`.
     #[arg(long, value_name = "COUNT", default_value_t = 2_500)]
     pub stall_peers: usize,
+    /// The number of peers in `frozen-server`, `frozen-hub` and `broken-link`.
+    #[arg(long, value_name = "COUNT", default_value_t = 1_000)]
+    pub outage_peers: usize,
+    /// How long the outage lasts in those scenarios.
+    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
+    pub outage: u64,
     /// The number of clients that upload 2 MB and go idle in `upload`.
     #[arg(long, value_name = "COUNT", default_value_t = 400)]
     pub upload_peers: usize,
@@ -75,6 +83,12 @@ pub enum Scenario {
     Relayed,
     /// How many connections of such a hub survive if the server freezes while more peers join.
     Stall,
+    /// How many connections of such a hub survive a long freeze of the server.
+    FrozenServer,
+    /// The same for a freeze of the hub.
+    FrozenHub,
+    /// The same for an outage of the hub's link.
+    BrokenLink,
     /// The upload speed before and after many clients have uploaded data and gone idle.
     Upload,
     /// The time until all peers have reconnected after the hub was killed and restarted.
@@ -125,8 +139,8 @@ fn measure(
     rows: &mut Vec<Series>,
 ) -> Result<(), HarnessError> {
     eprintln!("{scenario:?} with {}", contestant.name());
-    let is_relayed = matches!(scenario, Scenario::Relayed | Scenario::Stall);
-    let hub_nat = if is_relayed { NatKind::UdpBlocked } else { NatKind::PortRestricted };
+    let has_udp = matches!(scenario, Scenario::Idle | Scenario::Upload | Scenario::Restart | Scenario::Churn);
+    let hub_nat = if has_udp { NatKind::PortRestricted } else { NatKind::UdpBlocked };
     let mut rig = if scenario == Scenario::Upload {
         Rig::new(contestant, hub_nat, scenarios::UPLOAD_SITES, Some(scenarios::UPLOAD_ROUND_TRIP))?
     } else {
@@ -137,6 +151,9 @@ fn measure(
         Scenario::Idle => scenarios::idle(&mut rig, &args.idle_peers, args),
         Scenario::Relayed => scenarios::idle(&mut rig, &args.relayed_peers, args),
         Scenario::Stall => scenarios::stall(&mut rig, args),
+        Scenario::FrozenServer => outage::measure(&mut rig, Outage::FrozenServer, args),
+        Scenario::FrozenHub => outage::measure(&mut rig, Outage::FrozenHub, args),
+        Scenario::BrokenLink => outage::measure(&mut rig, Outage::BrokenLink, args),
         Scenario::Upload => scenarios::upload(&mut rig, args.upload_peers),
         Scenario::Restart => scenarios::restart(&mut rig, args.restart_peers),
         Scenario::Churn => scenarios::churn(&mut rig, args.churn_peers),

@@ -71,12 +71,13 @@ pub(super) struct Rig {
     pub(super) sites: Vec<Worker>,
     pub(super) hub: Worker,
     pub(super) hub_command: Command,
+    pub(super) hub_router: Host,
     pub(super) server: Process,
     name: &'static str,
     started: Instant,
     rows: Vec<Series>,
     _switch: Option<SlowSwitch>,
-    _lab: Lab,
+    pub(super) lab: Lab,
     _home: TempDir,
 }
 
@@ -90,7 +91,8 @@ impl Rig {
     ) -> Result<Self, HarnessError> {
         let home = tempfile::tempdir().map_err(HarnessError::io("failed to create a directory"))?;
         let mut lab = Lab::new()?;
-        let hub_host = lab.node(hub_nat)?;
+        let mut gateway = lab.gateway(hub_nat)?;
+        let hub_host = lab.host_behind(&mut gateway)?;
         let hosts = (0..sites).map(|_| lab.node(NatKind::PortRestricted)).collect::<Result<Vec<_>, _>>()?;
         let switch = round_trip.map(|time| SlowSwitch::replace(&lab, time / 2, None)).transpose()?;
 
@@ -113,12 +115,13 @@ impl Rig {
             sites,
             hub,
             hub_command,
+            hub_router: lab.router(&gateway),
             server,
             name: contestant.name(),
             started: Instant::now(),
             rows: Vec::new(),
             _switch: switch,
-            _lab: lab,
+            lab,
             _home: home,
         })
     }

@@ -23,7 +23,7 @@ const TIMED_UPLOAD_BYTES: usize = 30_000_000;
 const TIMED_UPLOADS: usize = 3;
 
 /// The time for new nodes to complete NAT discovery and hole punching.
-const STARTUP_TIME: Duration = Duration::from_secs(5);
+pub(super) const STARTUP_TIME: Duration = Duration::from_secs(5);
 
 /// The number of peers that join between two progress messages.
 const JOIN_BATCH: usize = 500;
@@ -194,7 +194,7 @@ pub(super) fn churn(rig: &mut Rig, peers: usize) -> Result<(), HarnessError> {
 }
 
 /// Starts the peers that are missing to reach `size`. Returns `false` if it had to stop early.
-fn grow(rig: &mut Rig, connected: &mut usize, size: usize) -> bool {
+pub(super) fn grow(rig: &mut Rig, connected: &mut usize, size: usize) -> bool {
     for requested in (*connected..size).step_by(JOIN_BATCH) {
         if available_kib().is_some_and(|kib| kib < MIN_AVAILABLE_KIB) {
             rig.note("not starting more peers, because this machine is low on memory");
