@@ -81,7 +81,7 @@ impl Usage {
 
             let activity = burst.read(*flow);
             // Even a single message makes the path urgent if it gets no response.
-            if activity == Some(PathActivity::Unheard) && flow.has_data && burst.told.is_none() {
+            if activity == Some(PathActivity::Unheard) && flow.has_data && burst.is_report_due() {
                 burst.told = Some(0);
                 told.push((*peer, PathActivity::Busy));
             }
@@ -96,6 +96,10 @@ impl Usage {
 }
 
 impl Burst {
+    fn is_report_due(&self) -> bool {
+        self.told.is_none_or(|readings| readings >= REPEAT_TICKS)
+    }
+
     fn read(&mut self, flow: PacketCounts) -> Option<PathActivity> {
         let sent = flow.sent.saturating_sub(self.seen.sent);
         let received = flow.received.saturating_sub(self.seen.received);
@@ -106,7 +110,7 @@ impl Burst {
             (0, 0) => self.unheard,
             (_, 0) => self.unheard + 1,
         };
-        self.told = self.told.map(|readings| readings + 1).filter(|readings| *readings < REPEAT_TICKS);
+        self.told = self.told.map(|readings| readings.saturating_add(1));
         if self.unheard >= UNHEARD_TICKS {
             self.unheard = 0;
             self.unheard_at = Some(flow.received);
@@ -120,7 +124,7 @@ impl Burst {
         }
         let is_data =
             flow.sent > MAX_KEEPALIVE_PACKETS.sent || flow.received > MAX_KEEPALIVE_PACKETS.received;
-        if is_data && sent + received > 0 && self.told.is_none() {
+        if is_data && sent + received > 0 && self.is_report_due() {
             self.told = Some(0);
             return Some(PathActivity::Busy);
         }
@@ -137,7 +141,7 @@ mod tests {
     fn activity_is_derived_from_packet_counts() {
         use PathActivity::{Busy, Paused, Quiet, StillUnheard, Unheard};
         type Readings = &'static [(u64, u64)];
-        let cases: [(Readings, &[(usize, PathActivity)]); 8] = [
+        let cases: [(Readings, &[(usize, PathActivity)]); 9] = [
             // A keepalive, answered; and one whose packets had to be repeated.
             (&[(1, 1), (0, 0), (0, 0), (0, 0), (0, 0)], &[(4, Quiet)]),
             (&[(1, 0), (2, 1), (0, 0), (0, 0), (0, 0), (0, 0)], &[(5, Quiet)]),
@@ -152,6 +156,24 @@ mod tests {
             (&[(50, 50); 12], &[(0, Busy), (10, Busy)]),
             // A transfer that stops.
             (&[(50, 50), (0, 0), (0, 0), (0, 0), (0, 0)], &[(0, Busy), (2, Paused), (4, Quiet)]),
+            // A transfer that stops just before it would be reported again.
+            (
+                &[
+                    (9, 9),
+                    (9, 9),
+                    (9, 9),
+                    (9, 9),
+                    (9, 9),
+                    (9, 9),
+                    (9, 9),
+                    (9, 9),
+                    (9, 9),
+                    (9, 9),
+                    (0, 0),
+                    (0, 0),
+                ],
+                &[(0, Busy), (11, Paused)],
+            ),
             // A dead path: QUIC repeats ever more slowly.
             (
                 &[(20, 20), (5, 0), (2, 0), (0, 0), (1, 0), (1, 0)],
