@@ -11,17 +11,27 @@ pub(crate) const MAX_DELAY: Duration = Duration::from_millis(2_400);
 /// over.
 const MAX_SPREAD: u32 = 16;
 
-/// A decaying maximum of round-trip times, up to [`MAX_DELAY`].
+/// A summary of the round-trip times on a path or a stream.
 #[derive(Debug, Default, Clone, Copy)]
-pub(crate) struct RecentDelay(Duration);
+pub(crate) struct RecentDelay {
+    peak: Duration,
+    shortest: Option<Duration>,
+}
 
 impl RecentDelay {
     pub(crate) fn record(&mut self, rtt: Duration) {
-        let decayed = (self.0 * 3 / 4).min(rtt * MAX_SPREAD);
-        self.0 = rtt.clamp(decayed, MAX_DELAY);
+        let decayed = (self.peak * 3 / 4).min(rtt * MAX_SPREAD);
+        self.peak = rtt.clamp(decayed, MAX_DELAY);
+        self.shortest = Some(self.shortest.map_or(rtt, |shortest| shortest.min(rtt)));
     }
 
+    /// Returns a decaying maximum of the round-trip times, up to [`MAX_DELAY`].
     pub(crate) fn get(self) -> Duration {
-        self.0
+        self.peak
+    }
+
+    /// Returns whether responses have recently spent more time in queues than in transit.
+    pub(crate) fn is_queued(self) -> bool {
+        self.shortest.is_some_and(|shortest| self.peak > 2 * shortest)
     }
 }

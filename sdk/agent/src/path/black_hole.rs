@@ -130,7 +130,7 @@ impl PathAgent {
         }
     }
 
-    /// Avoids UDP, unless an outage or a detour explains the loss.
+    /// Avoids UDP, unless an outage, congestion or a detour explains the loss.
     pub(super) fn data_lost(&mut self, now: Instant, cx: &mut Context<'_>, loss: DataLoss) {
         let Some(pair) = self.path().map(|path| path.pair).filter(|pair| self.pairs.is_valid(*pair)) else {
             return;
@@ -143,7 +143,10 @@ impl PathAgent {
                 && test.dropped == 0
                 && now >= test.probed_at + wait
         };
-        let is_at_fault = loss == DataLoss::Heavy
+
+        // A relay drops packets if the stream to a peer is congested. Another stream would only add
+        // to that load.
+        let is_at_fault = (loss == DataLoss::Heavy && !self.pairs.is_relay_congested())
             || (self.detector.test.is_some_and(is_proof) && !self.pairs.is_silent(pair));
         if is_at_fault && cx.allocations.can_relay() && !self.pairs.is_udp_avoided() {
             self.detector.hold_down = (2 * self.detector.hold_down).clamp(MIN_HOLD_DOWN, MAX_HOLD_DOWN);

@@ -245,6 +245,11 @@ impl Pairs {
         if self.selected.is_some() && delay > SLOW_RTT { delay } else { Duration::ZERO }
     }
 
+    /// Returns whether the path is relayed, and is slow because of a queue.
+    pub(super) fn is_relay_congested(&self) -> bool {
+        self.kind() == Some(PathKind::Relayed) && self.delay.get() > SLOW_RTT && self.delay.is_queued()
+    }
+
     /// Returns the smoothed RTT of the selected pair.
     pub(super) fn smoothed_rtt(&self) -> Option<Duration> {
         self.selected.and_then(|selected| self.valid.get(&selected)).map(|valid| valid.smoothed)
