@@ -21,7 +21,7 @@ use meetpoint_proto::{ClusterName, EffectiveNetwork, PresenceId, SeedName, addr}
 use super::Trigger;
 use crate::Broker;
 use crate::api::ConnId;
-use crate::state::Observation;
+use crate::state::{Observation, TestResult};
 
 impl Broker {
     /// Handles an authenticated Binding request that this server received from `source`.
@@ -78,12 +78,20 @@ impl Broker {
         mapped: Vec<SocketAddr>,
     ) {
         let Some(presence) = self.presence_mut(conn) else { return };
+        let was_unlikely = presence.addresses.likely_reachable().is_none();
         presence.addresses.set_hosts(hosts);
         let has_mapped_changed = presence.addresses.set_mapped(mapped);
+
+        // Replicated servers only test a likely address, and STUN can overtake this report.
+        let has_missed_test = was_unlikely
+            && presence.addresses.likely_reachable().is_some()
+            && presence.addresses.first_with(TestResult::Inconclusive).is_some();
 
         self.unmute(conn);
         if has_mapped_changed {
             self.classify(now, conn, Trigger::AddressChanged { is_more_reliable: false });
+        } else if has_missed_test {
+            self.classify(now, conn, Trigger::WitnessAvailable);
         }
 
         self.retry_own_requests(now, conn);

@@ -1,11 +1,12 @@
 //! Members are judged again where they are, and nobody gains by a lie.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_broker::{ClusterConfig, ConnId, Input, Limits, Output};
+use meetpoint_broker::{ClusterConfig, ConnId, Input, Limits, Output, RelayAccess, Site};
 use meetpoint_proto::id::DialBackNonce;
-use meetpoint_proto::wire::{ClientMessage, Hello, ServerMessage, TicketOutcome};
+use meetpoint_proto::wire::{ClientMessage, Hello, ServerMessage, StunServer, TicketOutcome};
 use meetpoint_proto::{
     ClusterNetwork, Code, EffectiveNetwork, Evidence, Filtering, Mapping, NatBehavior, NetworkClass,
     NetworkType, NodeId,
@@ -183,6 +184,34 @@ fn a_late_confirmation_repeats_the_test() {
     rig.live(8 * S);
     prove(&mut rig, conn);
     assert_eq!(rig.class(conn), Some((NetworkClass::PublicReachable, Evidence::Proven)));
+}
+
+#[test]
+fn replicated_servers_test_a_node_in_any_order_of_events() {
+    let stun = |ip: [u8; 4]| StunServer { primary: (ip, 3478).into(), alternate: None, alternate_port: None };
+    let steps: [&dyn Fn(&mut Rig, ConnId); 3] = [
+        &|rig, conn| rig.observe(conn, "20.0.0.11:7000"),
+        &|rig, conn| {
+            let host = vec![addr("20.0.0.11:7000")];
+            rig.say(conn, ClientMessage::Candidates { host, relay: Vec::new(), mapped: Vec::new() });
+        },
+        &|rig, _| {
+            let relay = RelayAccess { ips: Vec::new(), tcp: None, tls: None };
+            rig.feed(Input::Servers(vec![Arc::new(Site { stun: vec![stun([20, 0, 0, 2])], relay })]));
+        },
+    ];
+
+    for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+        let cluster = ClusterConfig { stun: vec![stun([20, 0, 0, 1])], ..config(EffectiveNetwork::Public) };
+        let mut rig = Rig::with(Limits::default(), cluster);
+        let conn = rig.join(1, "20.0.0.11:5000", "20.0.0.11");
+        for step in order {
+            steps[step](&mut rig, conn);
+        }
+
+        rig.live(Limits::default().dial_back_interval);
+        assert!(rig.log.iter().any(|output| matches!(output, Output::DialBackByServer { .. })), "{order:?}");
+    }
 }
 
 #[test]
