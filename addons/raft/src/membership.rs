@@ -82,14 +82,12 @@ impl Consensus {
     /// Asks another server about its own process, at this HTTP path.
     ///
     /// # Errors
-    /// The server was removed, or does not answer in time.
-    pub async fn ask_process(&self, server: u64, path: &str) -> io::Result<ProcessResponse> {
+    /// The server was removed, or does not respond within `limit`.
+    pub async fn ask_process(&self, server: u64, path: &str, limit: Duration) -> io::Result<ProcessResponse> {
         let now = state(&self.raft);
         let address =
             now.membership_config.get_node(&server).ok_or_else(|| failed("the server has been removed"))?;
-        match timeout(ANSWER_TIMEOUT, self.network.ask(server, address, &Request::Process(path.to_owned())))
-            .await??
-        {
+        match timeout(limit, self.network.ask(server, address, &Request::Process(path.to_owned()))).await?? {
             Response::Process { status, media_type, body } => {
                 Ok(ProcessResponse { status, media_type, body })
             }

@@ -18,6 +18,7 @@ use tracing::{debug, warn};
 use super::RaftServer;
 use crate::config::data_dir::files::{DISK_PROBE, DIVERGED_FOLDER, LOSS_NOTE};
 use crate::http::api::health::process::TROUBLES_PATH;
+use crate::http::state::raft_group::QUERY_TIMEOUT;
 use crate::types::warning::{Trouble, Troubles};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -143,7 +144,7 @@ impl RaftServer {
         if server == self.consensus.own_id() {
             return Some(self.troubles().own());
         }
-        match self.consensus.ask_process(server, TROUBLES_PATH).await {
+        match self.consensus.ask_process(server, TROUBLES_PATH, QUERY_TIMEOUT).await {
             Ok(answer) => Some(serde_json::from_slice(&answer.body).unwrap_or_default()),
             Err(error) => (error.kind() == io::ErrorKind::Unsupported).then(Vec::new),
         }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -114,8 +115,13 @@ impl Servers for Consensus {
         self.confirm_leadership().boxed()
     }
 
-    fn ask_process<'a>(&'a self, server: u64, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>> {
-        Consensus::ask_process(self, server, path).boxed()
+    fn ask_process<'a>(
+        &'a self,
+        server: u64,
+        path: &'a str,
+        limit: Duration,
+    ) -> BoxFuture<'a, io::Result<ProcessResponse>> {
+        Consensus::ask_process(self, server, path, limit).boxed()
     }
 
     fn remove<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<(), RemoveError>> {

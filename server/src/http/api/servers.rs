@@ -5,7 +5,7 @@ pub(crate) mod sites;
 
 use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::{FromRequestParts as _, Request, State};
@@ -25,7 +25,7 @@ use super::status::metrics::Scraper;
 use crate::http::App;
 use crate::http::middleware::extract::{Admin, Path, Reader};
 use crate::http::middleware::problem::{Problem, ProblemCode};
-use crate::http::state::raft_group::{RemoveError, ServerState, Servers};
+use crate::http::state::raft_group::{QUERY_TIMEOUT, RemoveError, ServerState, Servers};
 use crate::service::broker_channel::Via;
 use crate::service::{Action, Actor};
 use crate::store::StoreError;
@@ -62,7 +62,7 @@ pub(crate) async fn ask_forwarding_server(State(app): State<App>, request: Reque
     {
         return denied.into_response();
     }
-    match servers.ask_process(via, path).await {
+    match servers.ask_process(via, path, QUERY_TIMEOUT).await {
         Ok(ProcessResponse { status, media_type, body }) => {
             let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
             (status, [(CONTENT_TYPE, media_type)], body).into_response()
@@ -84,9 +84,10 @@ pub(crate) async fn ask_follower<T: DeserializeOwned>(
     app: &App,
     via: &Via,
     path: &str,
+    limit: Duration,
 ) -> io::Result<Option<T>> {
     let Some(servers) = &app.raft_group.servers else { return Ok(None) };
-    match servers.ask_process(via.server, path).await {
+    match servers.ask_process(via.server, path, limit).await {
         Ok(response) if response.status == StatusCode::OK => {
             Ok(Some(serde_json::from_slice(&response.body)?))
         }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::http::App;
 use crate::http::api::servers::ask_follower;
 use crate::http::api::status::StunPorts;
+use crate::http::state::raft_group::QUERY_TIMEOUT;
 use crate::lifecycle::controls::Controls;
 use crate::service::broker_channel::Via;
 use crate::util::clock::millis;
@@ -46,7 +47,7 @@ impl FromRequestParts<App> for ProcessSummary {
     /// Falls back to the leader's summary if the follower provides none, as earlier releases do.
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Infallible> {
         if let Some(via) = parts.extensions.get::<Via>()
-            && let Ok(Some(summary)) = ask_follower(app, via, SUMMARY_PATH).await
+            && let Ok(Some(summary)) = ask_follower(app, via, SUMMARY_PATH, QUERY_TIMEOUT).await
         {
             return Ok(summary);
         }

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 use meetpoint_raft_types::ProcessResponse;
@@ -12,6 +12,9 @@ use crate::addons;
 use crate::http::listener::arrival::Arrival;
 use crate::http::listener::handoff::Handoff;
 use crate::types::warning::{Troubles, Warning};
+
+/// The time in which another server must respond to a query about its process.
+pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The path at which the leader takes the relayed bytes of another server. Clients can't request it.
 pub(crate) const RELAY_USAGE_PATH: &str = "/relay-usage";
@@ -73,7 +76,12 @@ pub(crate) trait Servers: Send + Sync {
     fn confirm(&self) -> BoxFuture<'_, bool>;
 
     /// Asks another server about its own process, at this path.
-    fn ask_process<'a>(&'a self, server: u64, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>>;
+    fn ask_process<'a>(
+        &'a self,
+        server: u64,
+        path: &'a str,
+        limit: Duration,
+    ) -> BoxFuture<'a, io::Result<ProcessResponse>>;
 
     /// Asks a server to shut down, so that its supervisor starts it again.
     fn restart<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<(), RemoveError>>;

@@ -16,7 +16,7 @@ use tracing::warn;
 use crate::addons::{Context, Sockets};
 use crate::config::{ServeConfig, public_name};
 use crate::http::App;
-use crate::http::state::raft_group::Servers;
+use crate::http::state::raft_group::{QUERY_TIMEOUT, Servers};
 use crate::run::acme::{self, Acme};
 use crate::service::{Service, ServiceError};
 use crate::store::certificates;
@@ -88,7 +88,7 @@ fn share_with(servers: Arc<dyn Servers>) -> ShareChallenge {
 async fn share(servers: &dyn Servers, server: u64, path: &str) {
     let mut error = String::new();
     for _ in 0..SHARE_ATTEMPTS {
-        error = match servers.ask_process(server, path).await {
+        error = match servers.ask_process(server, path, QUERY_TIMEOUT).await {
             Ok(response) if response.status == 200 => return,
             Ok(_) => "the server runs an older release".to_owned(),
             Err(error) => error.to_string(),

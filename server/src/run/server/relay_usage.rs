@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
 use crate::http::App;
-use crate::http::state::raft_group::{RELAY_USAGE_PATH, Servers};
+use crate::http::state::raft_group::{QUERY_TIMEOUT, RELAY_USAGE_PATH, Servers};
 use crate::util::clock::UnixMs;
 
 /// How often the relays are asked. A user can exceed a quota for so long.
@@ -62,7 +62,8 @@ async fn collect_own(app: &App) {
 
 /// A server that can't be reached keeps its sums. One of an earlier release has none.
 async fn collect_other(app: &App, servers: &dyn Servers, server: u64) {
-    if let Ok(answer) = servers.ask_process(server, &format!("{RELAY_USAGE_PATH}?nodes")).await {
+    if let Ok(answer) = servers.ask_process(server, &format!("{RELAY_USAGE_PATH}?nodes"), QUERY_TIMEOUT).await
+    {
         store(app, serde_json::from_slice(&answer.body).unwrap_or_default()).await;
     }
 }

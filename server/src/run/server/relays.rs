@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::http::App;
-use crate::http::state::raft_group::Servers;
+use crate::http::state::raft_group::{QUERY_TIMEOUT, Servers};
 use crate::relay::fleet::{
     Fleet, Member, REPORT_INTERVAL, RelayName, Request, Responder, respond_for_member_relay,
 };
@@ -86,7 +86,7 @@ impl ServerRelays {
     async fn exchange(&self, server: u64, member: &Member, request: Request) -> Option<Value> {
         let path = request.to_path();
         // A server of an earlier release sends no body, or knows no such requests at all.
-        let answer = match self.servers.as_ref()?.ask_process(server, &path).await {
+        let answer = match self.servers.as_ref()?.ask_process(server, &path, QUERY_TIMEOUT).await {
             Ok(response) => serde_json::from_slice(&response.body).unwrap_or(Value::Null),
             Err(error) if error.kind() == ErrorKind::Unsupported => Value::Null,
             Err(_) => return None,

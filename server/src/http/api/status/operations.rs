@@ -31,6 +31,9 @@ const FOLLOWER_DRAIN_PATH: &str = "/drain";
 /// How long an empty follower delays its exit, because it still has to forward the leader's response
 /// to the request that drains it.
 const FOLLOWER_RESPONSE_TIME: Duration = Duration::from_secs(2);
+/// The time in which a follower must carry out a request. A reload may have to wait for a disk, or
+/// for an earlier reload.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(20);
 /// The longest drain that a request can ask for.
 const MAX_DRAIN_S: u64 = 24 * 3600;
 
@@ -183,7 +186,7 @@ async fn audit(
 
 /// Has the follower that forwarded a request carry it out.
 async fn send_back<T: DeserializeOwned>(app: &App, via: &Via, path: &str) -> Result<T, Problem> {
-    let reason = match crate::http::api::servers::ask_follower(app, via, path).await {
+    let reason = match crate::http::api::servers::ask_follower(app, via, path, FOLLOWER_TIMEOUT).await {
         Ok(Some(response)) => return Ok(response),
         Ok(None) => "this server is running an older build that cannot reload or drain while it is a \
                      follower; restart it instead"
