@@ -41,6 +41,6 @@ pub use listener::next_connection;
 pub use server::{Config, RelayServer, RunError, TurnConfig};
 pub use sockets::{BindConfig, BindError, ListenerAddrs, ListenerKind, Sockets, StreamKind};
 pub use source::Source;
-pub use stream::{STUN_ALPN, STUN_REQUEST, TLS_HANDSHAKE, TURN_ALPN};
+pub use stream::{STALL_TIMEOUT, STUN_ALPN, STUN_REQUEST, TLS_HANDSHAKE, TURN_ALPN};
 pub use stun_channel::{STUN_QUEUE, StunChannels, StunObservation, StunRequest};
 pub use udp::{AllocationSnapshot, RelayHandle, ShardState, StunError};

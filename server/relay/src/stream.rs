@@ -48,6 +48,7 @@ use crate::sockets::{StreamKind, StreamSocket};
 use crate::udp::Inboxes;
 
 use accept::{Acceptor, Port, Shared};
+pub use connection::STALL_TIMEOUT;
 use limiter::StreamLimits;
 
 /// The first byte of a connection that begins with a TLS handshake: the content type of its record (RFC 8446, section 5.1).

@@ -23,18 +23,18 @@ use crate::udp::{Inbox, Message, ShardGone, StreamInput};
 
 /// The longest time from the start of the connection to the end of its first frame. A client that connects has a request to send.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
-/// The longest time from the first byte of a later frame to its last: enough for the longest frame at 17 kbit/s.
-const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long an incomplete frame or a blocked write may stall a connection. Closing it deletes its
+/// allocation, so this must outlast the outages that connections between nodes survive.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest time between two frames of a client without an allocation, which can simply connect again.
 const IDLE_TIMEOUT_WITHOUT_ALLOCATION: Duration = Duration::from_secs(60);
 /// The longest time between two frames of a client with an allocation: more than an allocation's longest lifetime, an hour.
 const IDLE_TIMEOUT_WITH_ALLOCATION: Duration = Duration::from_secs(3660);
-/// The longest time for writing one batch.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest time for the last responses and the end of the TLS session.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The type of a success response to Allocate (RFC 8656, section 13).
-const ALLOCATE_SUCCESS: [u8; 2] = [0x01, 0x03];
+/// The types of the success responses to Allocate and Refresh (RFC 8656, section 17). Either shows
+/// that the client has an allocation, because a Refresh request can move one to this connection.
+const ALLOCATION_RESPONSES: [[u8; 2]; 2] = [[0x01, 0x03], [0x01, 0x04]];
 
 /// The listener, the client's address and the transport of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -209,7 +209,7 @@ impl IdleTimer {
     fn deadline(&self, has_allocation: bool) -> Instant {
         match self.begun {
             _ if !self.has_frame => self.last_frame_at + FIRST_FRAME_TIMEOUT,
-            Some(begun) => begun + FRAME_TIMEOUT,
+            Some(begun) => begun + STALL_TIMEOUT,
             None if has_allocation => self.last_frame_at + IDLE_TIMEOUT_WITH_ALLOCATION,
             None => self.last_frame_at + IDLE_TIMEOUT_WITHOUT_ALLOCATION,
         }
@@ -228,11 +228,11 @@ async fn write(
     kind: StreamKind,
 ) -> CloseReason {
     while let Some(batch) = queue.recv().await {
-        // A client with an allocation may be silent for an hour, others may not. A success response to Allocate shows that it has one.
-        if batch.iter().any(|reply| reply.starts_with(&ALLOCATE_SUCCESS)) {
+        // A client with an allocation may be silent for an hour, others may not.
+        if batch.iter().any(|reply| ALLOCATION_RESPONSES.iter().any(|kind| reply.starts_with(kind))) {
             has_allocation.store(true, Ordering::Relaxed);
         }
-        match timeout(WRITE_TIMEOUT, write_batch(&mut writer, &batch, kind)).await {
+        match timeout(STALL_TIMEOUT, write_batch(&mut writer, &batch, kind)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return error.into(),
             Err(_) => return CloseReason::SlowReader,

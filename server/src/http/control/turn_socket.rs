@@ -22,7 +22,7 @@ use axum::response::Response;
 use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _};
 use meetpoint_io::ByteStream;
 use meetpoint_proto::wire::{MAX_FRAME_BYTES, RELAY_SUBPROTOCOL, SEED_RELAY_HEADER, parse_relay_login};
-use meetpoint_relay::{RelayHandle, StreamKind};
+use meetpoint_relay::{RelayHandle, STALL_TIMEOUT, StreamKind};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -35,8 +35,6 @@ use crate::util::header_list;
 
 /// The bytes that wait in each direction: one TLS record.
 pub(super) const BUFFER_BYTES: usize = 16 * 1024;
-/// How long a client may leave a message unread.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The silence after which a client is gone. Nodes send pings, or empty requests.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval of the empty messages that a page responds to. A page cannot send pings, and its
@@ -189,7 +187,7 @@ async fn copy(
                 },
                 _ = heartbeats.tick(), if is_page => {}
             }
-            timeout(WRITE_TIMEOUT, to_client.send(bytes.into())).await.ok()?.ok()?;
+            timeout(STALL_TIMEOUT, to_client.send(bytes.into())).await.ok()?.ok()?;
         }
     };
     tokio::select! {

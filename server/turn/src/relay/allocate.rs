@@ -142,7 +142,7 @@ impl AllocationTable {
         }
 
         let lifetime = read_lifetime(message)?.unwrap_or(DEFAULT_LIFETIME);
-        let mobility = MobilitySecret::requested(message, request.listener.transport, random)?;
+        let mobility = MobilitySecret::requested(message, random)?;
         let requested = self.parse_allocate(message)?;
         let holder = Holder::of(credential.user())
             .filter(|holder| !self.is_removed(*holder))

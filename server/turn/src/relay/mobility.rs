@@ -20,8 +20,8 @@
 //! hands over the allocation and its sockets or returns an error. If a message between the shards
 //! is dropped, the allocation may be lost, in which case the client has to create a new one.
 //!
-//! Mobility is not available over TCP or TLS, where an allocation is deleted when its connection
-//! closes. Requesting it on those transports returns error 405.
+//! An allocation can also move to or from a TCP or TLS connection. It is still deleted when its
+//! connection closes, so the client must keep the old connection open until the move is complete.
 
 use std::fmt;
 use std::time::Instant;
@@ -75,12 +75,10 @@ impl MobilitySecret {
     /// The secret for an Allocate that asks for a ticket.
     pub(super) fn requested(
         message: &Message<'_>,
-        transport: Transport,
         random: &mut ChaCha20Rng,
     ) -> Result<Option<Self>, TurnError> {
         match message.attribute(attr::MOBILITY_TICKET) {
             None => Ok(None),
-            Some([]) if transport.is_stream() => Err(TurnError::MobilityForbidden),
             Some([]) => Ok(Some(Self::random(random))),
             Some(_) => Err(TurnError::BadRequest),
         }
@@ -118,6 +116,7 @@ impl Ticket {
 pub(crate) struct TicketRequest {
     /// The client's new 5-tuple.
     tuple: FiveTuple,
+    transport: Transport,
     ticket: Ticket,
     transaction_id: TransactionId,
     has_fingerprint: bool,
@@ -164,7 +163,7 @@ impl StunServer {
     /// Handles another shard's refusal to hand over an allocation: the client gets an error response. If the allocation is here
     /// already, the request was repeated and there is nothing to do.
     pub(super) fn stayed(&mut self, now: Instant, follow: &Follow, denial: Denial) {
-        let TicketRequest { tuple, transaction_id, has_fingerprint, .. } = follow.bearer;
+        let TicketRequest { tuple, transport, transaction_id, has_fingerprint, .. } = follow.bearer;
         if self.relay.as_ref().is_some_and(|relay| relay.find(&tuple).is_some()) {
             return;
         }
@@ -177,7 +176,7 @@ impl StunServer {
         };
         writer.error_code(code);
         if key.is_none() {
-            let origin = Origin::of_datagram(tuple.client);
+            let origin = Origin { is_stream: transport.is_stream(), ..Origin::of_datagram(tuple.client) };
             self.auth.write_challenge(&mut writer, None, origin, self.unix_s(now).unwrap_or_default());
         }
         protect(&mut writer, key, has_fingerprint);
@@ -193,6 +192,7 @@ impl StunServer {
             return None;
         }
         allocation.tuple = bearer.tuple;
+        allocation.transport = bearer.transport;
         allocation.mobility = Some(MobilitySecret::random(&mut self.random));
         let key = relay.insert(allocation);
         let id = relay.take_in_port(key, lease)?;
@@ -236,14 +236,12 @@ impl AllocationTable {
         ticket: &[u8],
         random: &mut ChaCha20Rng,
     ) -> Result<TicketLocation, Denial> {
-        if request.listener.transport.is_stream() {
-            return Err(TurnError::MobilityForbidden.into());
-        }
         let ticket = Ticket::read(ticket).ok_or(TurnError::BadRequest)?;
         let shard = ticket.allocation.shard();
         if shard != self.shard {
             let bearer = TicketRequest {
                 tuple: request.tuple,
+                transport: request.listener.transport,
                 ticket,
                 transaction_id: request.message.transaction_id(),
                 has_fingerprint: request.message.has_fingerprint(),
@@ -256,6 +254,7 @@ impl AllocationTable {
         let key = self.leaving(request.now, ticket, &request.tuple, refresher)?;
         self.relocate(key, request.tuple);
         if let Some(allocation) = self.slab.get_mut(key) {
+            allocation.transport = request.listener.transport;
             allocation.mobility = Some(MobilitySecret::random(random));
         }
         Ok(TicketLocation::Here(key))

@@ -86,7 +86,9 @@ impl StunServer {
         }
         let Some(relay) = &mut self.relay else { return };
         let message = &request.message;
-        if login.has_stream_nonce && message.method() == ALLOCATE && relay.has_allocation(credential.user()) {
+        let claims_allocation =
+            message.method() == ALLOCATE || message.attribute(attr::MOBILITY_TICKET).is_some();
+        if login.has_stream_nonce && claims_allocation && relay.has_allocation(credential.user()) {
             // This may be a replay by an attacker who has read the user's first request in transit.
             return self.fail(request, None, Failure::Refused(Refusal::StaleNonce));
         }

@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use meetpoint_turn::message::ALLOCATE;
-use meetpoint_turn::{Config, Offload, Output, Rate};
+use meetpoint_turn::message::{ALLOCATE, REFRESH};
+use meetpoint_turn::{Config, Offload, Output, Rate, attr};
 
-use crate::common::{CLIENT, NOW_UNIX_S, addr, error, plain};
+use crate::common::{CLIENT, NOW_UNIX_S, addr, error, plain, raw};
 use crate::offload::BURST;
 use crate::streams::{TCP_AT, turn_over};
-use crate::turn::{BOTH, CHANNEL, PEER, TRANSPORT, TurnRig, channel_data, with};
+use crate::turn::{Attr, BOTH, CHANNEL, PEER, TRANSPORT, TurnRig, channel_data, with};
 
 /// A relay that offloads nothing, and one that offloads busy channels.
 fn both_paths(change: impl Fn(&mut Config)) -> [TurnRig; 2] {
@@ -216,4 +216,17 @@ fn replayed_allocate_is_refused() {
     assert_eq!(error(&turn.give(CLIENT, &request).expect("an answer")), None);
     assert_eq!(error(&turn.give("20.0.6.6:6", &request).expect("an answer")), Some(438));
     assert_eq!(turn.granted.len(), 1);
+}
+
+/// The stream nonce is valid from any address, so a copy of the request could overtake it.
+#[test]
+fn an_allocation_does_not_move_with_the_stream_nonce() {
+    let mut turn = turn_over(TCP_AT);
+    let node = turn.welcomed(1, CLIENT, NOW_UNIX_S);
+    let granted = turn.ask(&node, ALLOCATE, &[TRANSPORT, Attr::Raw(attr::MOBILITY_TICKET, &[])]);
+    let ticket = raw(&granted, attr::MOBILITY_TICKET).expect("a ticket");
+
+    let request = turn.request(&node, REFRESH, &[Attr::Raw(attr::MOBILITY_TICKET, &ticket)]);
+
+    assert_eq!(error(&turn.give("20.0.6.6:6", &request).expect("a response")), Some(438));
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use data_encoding::BASE64URL_NOPAD;
 use meetpoint_turn::message::{ALLOCATE, REFRESH};
-use meetpoint_turn::{Config, Payload, attr};
+use meetpoint_turn::{Config, Input, Payload, attr};
 
 use crate::common::{CLIENT, error, raw};
 use crate::shards::{Shards, shards};
+use crate::streams::{TCP_AT, streams};
 use crate::turn::{
     Attr, BOTH, CHANNEL, Client, END, PEER, TRANSPORT, channel_data, relayed, to_client, to_peer,
 };
@@ -95,6 +96,36 @@ fn an_allocation_follows_its_client() {
         shards.pass(Duration::ZERO);
         let sizes: Vec<_> = shards.shards.iter().map(|shard| shard.rig.server.relay_sizes()).collect();
         assert!(sizes.iter().all(|sizes| *sizes == [0; 4]), "{sizes:?}");
+    }
+}
+
+#[test]
+fn an_allocation_moves_between_streams_and_ends_with_its_latest_one() {
+    for (count, to) in SHARD_LAYOUTS {
+        let Mobile { mut shards, relays, mut ticket, .. } =
+            mobile(count, |config| config.streams = streams(1));
+        let disconnect = |shards: &mut Shards, shard: usize, source: &str| {
+            let rig = &mut shards.at(shard).rig;
+            let closed =
+                Input::Disconnected { listener: TCP_AT, source: source.parse().expect("an address") };
+            rig.server.handle(rig.now, closed);
+            shards.settle();
+        };
+
+        for (shard, source) in [(to, SECOND_ADDR), (0, THIRD_ADDR)] {
+            shards.at(shard).rig.at = TCP_AT;
+            let moved = shards.client(shard, "alice", source);
+            ticket = self::ticket(&follow(&mut shards, shard, &moved, &ticket));
+
+            // Only a stream pads its messages.
+            let padded = [channel_data(CHANNEL, b"y"), vec![0; 3]].concat();
+            assert_eq!(shards.at(shard).arrive(relays[0], PEER, b"y"), to_client(source, &padded));
+        }
+
+        disconnect(&mut shards, to, SECOND_ADDR);
+        assert_eq!(shards.at(0).sockets.len(), 2);
+        disconnect(&mut shards, 0, THIRD_ADDR);
+        assert_eq!(shards.at(0).sockets.len(), 0);
     }
 }
 

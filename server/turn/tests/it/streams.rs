@@ -20,7 +20,7 @@ use crate::turn::{
 pub(crate) const TCP_AT: ListenerId = ListenerId(1);
 const TLS_AT: ListenerId = ListenerId(2);
 
-fn streams(first_id: u8) -> Vec<StreamListener> {
+pub(crate) fn streams(first_id: u8) -> Vec<StreamListener> {
     let places = [(Transport::Tcp, "20.0.0.1:3478"), (Transport::Tls, "20.0.0.1:5349")];
     let listener = |(id, (transport, text)): (u8, &(Transport, &str))| StreamListener {
         id: ListenerId(first_id + id),
@@ -313,17 +313,4 @@ fn listeners_of_streams_are_no_peers() {
         write(Class::Indication, meetpoint_turn::message::SEND, id, &[Attr::Peer("20.0.0.1:5349"), data]);
     assert_eq!(turn.relay(CLIENT, &send.finish()), None);
     assert_eq!(turn.code(&client, REFRESH, &[]), None);
-}
-
-/// RFC 8016: an allocation on a stream ends with the connection, so it can't move.
-#[test]
-fn allocation_on_a_stream_is_not_mobile() {
-    for at in [TCP_AT, TLS_AT] {
-        let mut turn = turn_over(at);
-        let client = turn.client("alice", CLIENT);
-        let ticket = |value| Attr::Raw(attr::MOBILITY_TICKET, value);
-        assert_eq!(turn.code(&client, ALLOCATE, &[TRANSPORT, ticket(&[])]), Some(405));
-        assert_eq!(turn.code(&client, REFRESH, &[ticket(&[0; 16])]), Some(405));
-        assert_eq!(turn.code(&client, ALLOCATE, &[TRANSPORT]), None);
-    }
 }

@@ -14,6 +14,8 @@ enum Before {
     Binding,
     BindingAndAHalf,
     Allocate,
+    /// A Refresh request that has moved an allocation to the connection.
+    Refresh,
 }
 
 /// Checks that silence ends a connection at this moment and not before.
@@ -23,14 +25,15 @@ async fn check(before: Before, limit_s: u64, reason: &str) {
     let sent = match before {
         Before::Nothing => Vec::new(),
         Before::HalfAFrame => half.to_vec(),
-        Before::Binding | Before::Allocate => binding(1),
+        Before::Binding | Before::Allocate | Before::Refresh => binding(1),
         Before::BindingAndAHalf => [&binding(1), half].concat(),
     };
     piped.client.write_all(&sent).await.unwrap();
     piped.shard.settle().await;
-    if matches!(before, Before::Allocate) {
-        // The beginning of a success response to Allocate.
-        assert!(piped.shard.reply(vec![0x01, 0x03, 0, 0]));
+    if matches!(before, Before::Allocate | Before::Refresh) {
+        // The beginning of a success response.
+        let method = if matches!(before, Before::Allocate) { 0x03 } else { 0x04 };
+        assert!(piped.shard.reply(vec![0x01, method, 0, 0]));
         piped.shard.settle().await;
     }
     advance(Duration::from_secs(limit_s) - Duration::from_millis(10)).await;
@@ -47,8 +50,9 @@ async fn silence_ends_a_connection() {
     check(Before::Nothing, 10, idle).await;
     check(Before::HalfAFrame, 10, slow).await;
     check(Before::Binding, 60, idle).await;
-    check(Before::BindingAndAHalf, 30, slow).await;
+    check(Before::BindingAndAHalf, 60, slow).await;
     check(Before::Allocate, 3660, idle).await;
+    check(Before::Refresh, 3660, idle).await;
 }
 
 /// Single bytes do not restart the timeout; only a complete frame does.
@@ -59,7 +63,7 @@ async fn frame_sent_byte_by_byte_times_out() {
     long.resize(220, 0);
     let bytes = [binding(1), long].concat();
     // From the first frame on, or from the second.
-    for (at_once, limit_s) in [(0, 10), (20, 30)] {
+    for (at_once, limit_s) in [(0, 10), (20, 60)] {
         let mut piped = Piped::new();
         piped.client.write_all(&bytes[..at_once]).await.unwrap();
         let mut waited_s = 0;
@@ -99,11 +103,13 @@ async fn slow_reader_is_disconnected() {
     let mut piped = Piped::new();
     piped.client.write_all(&binding(1)).await.unwrap();
     piped.shard.settle().await;
+    // Without an allocation, the client would time out for being idle.
+    assert!(piped.shard.reply(vec![0x01, 0x03, 0, 0]));
     // A megabyte for a client that reads nothing: the messages that do not fit are lost, and the shard does not wait.
     let taken = (0..1000).filter(|_| piped.shard.reply(vec![7; 1000])).count();
     assert!((128..=256).contains(&taken), "{taken}");
     piped.shard.settle().await;
-    advance(Duration::from_secs(29)).await;
+    advance(Duration::from_secs(59)).await;
     piped.shard.settle().await;
     assert!(!piped.served.is_finished());
     advance(Duration::from_secs(2)).await;
