@@ -188,8 +188,10 @@ fn a_late_confirmation_repeats_the_test() {
 
 #[test]
 fn replicated_servers_test_a_node_in_any_order_of_events() {
+    type Step<'a> = &'a dyn Fn(&mut Rig, ConnId);
+
     let stun = |ip: [u8; 4]| StunServer { primary: (ip, 3478).into(), alternate: None, alternate_port: None };
-    let steps: [&dyn Fn(&mut Rig, ConnId); 3] = [
+    let steps: [Step<'_>; 3] = [
         &|rig, conn| rig.observe(conn, "20.0.0.11:7000"),
         &|rig, conn| {
             let host = vec![addr("20.0.0.11:7000")];
