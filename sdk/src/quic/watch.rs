@@ -261,7 +261,11 @@ async fn is_probe_unanswered(connection: &Connection) -> bool {
     let heard = connection.stats().udp_rx.datagrams;
     // A peer that takes no datagrams has nothing to answer.
     let is_asked = nudge(connection);
-    sleep(GOODBYE_ANSWER_TIMEOUT).await;
+
+    // If this process is frozen during one half, it can still read the response during the other.
+    sleep(GOODBYE_ANSWER_TIMEOUT / 2).await;
+    sleep(GOODBYE_ANSWER_TIMEOUT / 2).await;
+
     is_asked && connection.stats().udp_rx.datagrams == heard
 }
 
