@@ -1,6 +1,6 @@
-//! Freezes a node's process. Its timers stop, while its operating system keeps receiving.
+//! Freezes the process of a node or the server. Its timers stop, while its operating system keeps receiving.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::world::{Arrival, World};
 
@@ -17,6 +17,15 @@ impl World {
 
         for arrival in self.nodes[node].backlog.take().unwrap_or_default() {
             self.push(delay, arrival);
+        }
+    }
+
+    /// Returns the next timeouts of the broker and the STUN server, unless the server is frozen.
+    pub(super) fn server_deadlines(&self) -> [Option<Instant>; 2] {
+        if self.live.is_server_frozen() {
+            [None; 2]
+        } else {
+            [self.broker.poll_timeout(), self.stun.poll_timeout()]
         }
     }
 

@@ -195,7 +195,8 @@ impl World {
         if self.rng.chance(self.conditions.loss_permille) || self.is_apart(from, to) {
             return;
         }
-        if self.is_server_offline && [from, to].iter().any(|end| end.ip() == SERVER[0]) {
+        let is_server_away = self.is_server_offline || self.live.is_server_frozen();
+        if is_server_away && [from, to].iter().any(|end| end.ip() == SERVER[0]) {
             return;
         }
         if let Some(seed) = self.seed_at(from).or(self.seed_at(to)) {

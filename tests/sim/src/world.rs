@@ -657,8 +657,7 @@ impl World {
     pub(super) fn next_at(&self) -> Option<Duration> {
         let deadlines = self.nodes.iter().map(Node::deadline);
         let introducers = self.introducers.machines.values().map(meetpoint_broker::Introducer::poll_timeout);
-        let deadlines =
-            deadlines.chain(introducers).chain([self.broker.poll_timeout(), self.stun.poll_timeout()]);
+        let deadlines = deadlines.chain(introducers).chain(self.server_deadlines());
         let deadline = deadlines.flatten().min().map(|at| at.saturating_duration_since(self.start));
         let arrival = self.queue.first_key_value().map(|((at, _), _)| *at);
         [deadline, arrival].into_iter().flatten().min()
@@ -671,11 +670,12 @@ impl World {
             return self.arrive(arrival);
         }
         let is_due = |deadline: Option<Instant>| deadline.is_some_and(|deadline| deadline <= at);
-        if is_due(self.broker.poll_timeout()) {
+        let [broker_deadline, stun_deadline] = self.server_deadlines();
+        if is_due(broker_deadline) {
             self.broker.handle_timeout(at);
             self.drain_broker();
         }
-        if is_due(self.stun.poll_timeout()) {
+        if is_due(stun_deadline) {
             self.stun.handle_timeout(at);
             self.drain_stun();
         }

@@ -1,6 +1,9 @@
 //! The server's TCP listeners for whole nodes: control channels and relay streams.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::pin::pin;
+use std::task::{Poll, Waker};
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use meetpoint_broker::{ConnId, Disconnect, Input};
@@ -19,11 +22,19 @@ use crate::world::{Arrival, CONTROL_PORT, World};
 
 /// Serves a connection from `source` to the server's address `local`.
 pub(super) async fn serve(network: Network, source: SocketAddr, local: SocketAddr, stream: impl ByteStream) {
-    if local.port() == CONTROL_PORT {
-        serve_control(&network, source, stream).await;
-    } else {
-        serve_relay(&network, source, stream).await;
-    }
+    let mut serving = pin!(async {
+        if local.port() == CONTROL_PORT {
+            serve_control(&network, source, stream).await;
+        } else {
+            serve_relay(&network, source, stream).await;
+        }
+    });
+
+    poll_fn(|cx| {
+        let is_frozen = network.with_world(|world| world.live.wait_if_frozen(cx.waker()));
+        if is_frozen { Poll::Pending } else { serving.as_mut().poll(cx) }
+    })
+    .await;
 }
 
 async fn serve_control(network: &Network, source: SocketAddr, stream: impl ByteStream) {
@@ -103,6 +114,18 @@ async fn serve_relay(network: &Network, source: SocketAddr, stream: impl ByteStr
 }
 
 impl Attached {
+    pub(crate) fn is_server_frozen(&self) -> bool {
+        self.frozen_tasks.is_some()
+    }
+
+    /// Returns whether the server is frozen. If so, the task is woken when it continues.
+    fn wait_if_frozen(&mut self, task: &Waker) -> bool {
+        if let Some(tasks) = &mut self.frozen_tasks {
+            tasks.push(task.clone());
+        }
+        self.is_server_frozen()
+    }
+
     pub(crate) fn send_control(&self, conn: ConnId, message: &ServerMessage) {
         if let Some(queue) = self.controls.get(&conn) {
             // The connection may be closing.
@@ -144,6 +167,16 @@ impl World {
         self.introducers.is_server_dead = false;
         self.restart_server();
         self.drop_allocations();
+    }
+
+    /// Freezes the server's process, or lets it continue. While it is frozen, its machine accepts
+    /// connections and buffers their data, and datagrams are lost.
+    pub fn set_server_frozen(&mut self, is_frozen: bool) {
+        if is_frozen {
+            self.live.frozen_tasks.get_or_insert_default();
+        } else {
+            self.live.frozen_tasks.take().into_iter().flatten().for_each(Waker::wake);
+        }
     }
 
     pub(super) fn is_listening(&self, addr: SocketAddr) -> bool {

@@ -98,6 +98,8 @@ pub(crate) struct Attached {
     pub(super) streams: BTreeMap<SocketAddr, frame_queue::Sender>,
     /// The number of TCP connections so far, which gives each its own source port.
     pub(super) connections: u64,
+    /// While the server is frozen, the tasks that wait for it to continue.
+    pub(super) frozen_tasks: Option<Vec<Waker>>,
 }
 
 impl Attached {

@@ -65,6 +65,7 @@ fn begin(stage: &Arc<Stage>, fault: &Fault, number: u8) {
 
 fn update_links(plan: &Plan, now: Duration, world: &mut World) {
     world.is_server_offline = plan.is_active(FaultKind::ServerOutage, now);
+    world.set_server_frozen(plan.is_active(FaultKind::ServerFrozen, now));
 
     for (site, group) in plan.groups.iter().enumerate() {
         world.block_udp(site, group.nat.is_blocked() || plan.is_active(FaultKind::UdpBlocked(site), now));

@@ -236,8 +236,10 @@ impl Generator {
         );
         match self.plan.server.kind {
             ServerKind::InOffice => kinds.extend([FaultKind::SeedMissing; 4]),
-            ServerKind::Public => kinds.push(FaultKind::ServerOutage),
-            ServerKind::PublicWithRelay => kinds.extend([FaultKind::ServerOutage, FaultKind::RelayDisabled]),
+            ServerKind::Public => kinds.extend([FaultKind::ServerOutage, FaultKind::ServerFrozen]),
+            ServerKind::PublicWithRelay => {
+                kinds.extend([FaultKind::ServerOutage, FaultKind::ServerFrozen, FaultKind::RelayDisabled]);
+            }
         }
         if group != 0 || self.plan.server.kind != ServerKind::InOffice {
             kinds.push(FaultKind::NewPublicAddress(group));

@@ -155,6 +155,7 @@ pub(super) enum FaultKind {
     ServerKilled,
     ServerStopped,
     ServerOutage,
+    ServerFrozen,
     /// The server is restarted without its relay, and later with it.
     RelayDisabled,
     /// The cluster has no public seed, so it is private. The end of this fault is an upgrade.
@@ -175,6 +176,7 @@ impl FaultKind {
             Self::ServerKilled
             | Self::ServerStopped
             | Self::ServerOutage
+            | Self::ServerFrozen
             | Self::RelayDisabled
             | Self::SeedMissing => None,
         }
