@@ -625,7 +625,7 @@ impl PathAgent {
         match change {
             Change::None => {}
             Change::Selected(path) => {
-                self.last_pairs.remember(path);
+                self.last_pairs.remember_if_first(path.pair, path.kind);
                 self.push(Output::Path(self.path()));
                 if path.kind == PathKind::Direct && self.upgrade_backoff.take().is_some() {
                     self.timers.set(Timer::Upgrade, None);

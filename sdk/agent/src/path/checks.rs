@@ -271,6 +271,9 @@ impl PathAgent {
         let has_new_mapping = self.pairs.update_reflexive_addr(pair, response.mapped());
 
         self.report_change(cx, change);
+        if self.pairs.selected() == Some(pair) {
+            self.last_pairs.remember(pair, self.pairs.kind_of(pair));
+        }
         self.on_pair_response(cx, pair);
         self.push(Output::MappingRefreshed);
         if has_new_mapping {

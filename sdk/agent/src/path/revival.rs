@@ -11,13 +11,16 @@ use meetpoint_proto::NodeId;
 use web_time::{Duration, Instant};
 
 use super::{Context, PathAgent, Timer};
-use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
+use crate::api::{AllocationId, Base, CandidatePair, PathKind};
 
 /// The interval between checks of a lost pair. It exceeds the pause between two introductions,
 /// because a check could disturb the NAT mappings that hole punching is about to create.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// The pairs of each kind that were most recently selected.
+/// The pairs of each kind that most recently worked while they were selected.
+///
+/// During an outage, a path selects each of its fallbacks in turn before it is lost. Those are
+/// worse, and often depend on an allocation that the outage has ended.
 #[derive(Debug, Default)]
 pub(super) struct LastPairs {
     direct: Option<CandidatePair>,
@@ -25,11 +28,22 @@ pub(super) struct LastPairs {
 }
 
 impl LastPairs {
-    pub(super) fn remember(&mut self, path: Path) {
-        match (path.kind, path.pair.base) {
-            (_, Base::Carrier(_) | Base::DataChannel(_)) => {}
-            (PathKind::Direct, _) => self.direct = Some(path.pair),
-            (PathKind::Relayed, _) => self.relayed = Some(path.pair),
+    pub(super) fn remember(&mut self, pair: CandidatePair, kind: PathKind) {
+        if !matches!(pair.base, Base::Carrier(_) | Base::DataChannel(_)) {
+            *self.of_kind(kind) = Some(pair);
+        }
+    }
+
+    pub(super) fn remember_if_first(&mut self, pair: CandidatePair, kind: PathKind) {
+        if self.of_kind(kind).is_none() {
+            self.remember(pair, kind);
+        }
+    }
+
+    fn of_kind(&mut self, kind: PathKind) -> &mut Option<CandidatePair> {
+        match kind {
+            PathKind::Direct => &mut self.direct,
+            PathKind::Relayed => &mut self.relayed,
         }
     }
 

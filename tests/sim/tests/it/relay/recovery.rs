@@ -299,7 +299,7 @@ fn a_lost_path_is_only_checked_while_a_connection_waits() {
         pause(world, 30);
         world.nodes[1].agent.counters().checks_sent - before
     };
-    assert_eq!(checks_in_30_s(&mut world), 10);
+    assert_eq!(checks_in_30_s(&mut world), 2 * 10, "the last direct and the last relayed pair");
 
     let peer = world.nodes[0].id;
     world.input(1, Input::Stranded { peer, is_stranded: false });
