@@ -123,7 +123,7 @@ pub(crate) enum RelayEvent {
     Restored,
     /// An allocation that was being replaced responds again, so its peers can stay on it.
     Kept(AllocationId),
-    /// An allocation has moved to this node's new NAT mapping.
+    /// An allocation has moved to this node's new NAT mapping, or to a new stream.
     Moved(AllocationId),
     /// An allocation no longer exists, or peers should stop using it.
     Lost(AllocationId),
@@ -185,9 +185,6 @@ pub(crate) struct Relays {
     suspect_until: Option<Instant>,
     /// The most recent value of [`Demand::needs_stream`].
     keeps_stream: bool,
-    /// The stream that takes precedence over newer ones, because it has recovered before most of
-    /// its peers had moved.
-    recovered_stream: Option<AllocationId>,
     /// Allocations that are being drained, and when each stops accepting packets.
     retiring: SortedMap<AllocationId, Instant>,
     /// When to run the next step of replacing an allocation.
@@ -547,9 +544,11 @@ impl Relays {
         datagram: &Datagram<'a>,
     ) -> Option<(CandidatePair, &'a [u8])> {
         for id in self.find(socket, source) {
-            let Some(client) = self.clients.get_mut(&id) else { continue };
+            let Some(client) = self.clients.get(&id) else { continue };
             if datagram.method() == Some(Method::Turn) {
-                if client.handle(env, now, datagram) {
+                if self.move_stalled_allocation(now, env, id, datagram)
+                    || self.clients.get_mut(&id).is_some_and(|client| client.handle(env, now, datagram))
+                {
                     self.process_client_events(now, env);
                     return None;
                 }
@@ -628,9 +627,10 @@ impl Relays {
             }
 
             if self.clients.get(&id).is_some_and(Client::is_closed)
-                && let Some(client) = self.clients.remove(&id)
+                && let Some(mut client) = self.clients.remove(&id)
                 && let Socket::Stream(stream) = client.access().socket
             {
+                client.close_previous_stream(env);
                 env.push(Output::CloseStream { stream });
             }
         }

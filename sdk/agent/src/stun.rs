@@ -499,11 +499,6 @@ pub(crate) mod testing {
         pub(crate) fn peer(&self) -> Option<SocketAddr> {
             self.address(attr::XOR_PEER_ADDRESS)
         }
-
-        /// Whether the message requests a mobility ticket.
-        pub(crate) fn asks_for_ticket(&self) -> bool {
-            self.message.attribute(attr::MOBILITY_TICKET).is_some_and(<[u8]>::is_empty)
-        }
     }
 
     /// A redirection, with or without integrity.

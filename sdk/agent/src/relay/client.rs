@@ -7,14 +7,15 @@
 //! handles responses, and `peers` manages permissions and channels.
 //!
 //! If the server issues mobility tickets (RFC 8016), the allocation can move to the node's new
-//! address and keep its peers, permissions and channels. Otherwise the server reports that the new
-//! address has no allocation, and the node requests a new one.
+//! address or to a new stream, and keep its peers, permissions and channels (see [`mobility`]).
+//! Otherwise the node requests a new allocation.
 //!
 //! We evaluated the client in the `turn` crate (0.17.2) and decided against it. A single stray
 //! ChannelData message from any address stops that client's read loop, and a lost ChannelBind
 //! stalls traffic to all peers. It also does not support IPv6 relaying, and it pulls in 76 crates.
 //! The server's tests still use that crate as an independent client implementation.
 
+mod mobility;
 mod numbers;
 mod peers;
 mod responses;
@@ -26,7 +27,7 @@ use meetpoint_proto::wire::StunAccess;
 use meetpoint_proto::{SortedMap, Timers};
 use web_time::{Duration, Instant};
 
-use crate::api::{AllocationId, Socket};
+use crate::api::{AllocationId, Socket, StreamId};
 use crate::delay::RecentDelay;
 use crate::env::Env;
 use crate::stun::{Credential, TransactionId, TurnRequest};
@@ -67,7 +68,7 @@ const TIMED_OUT: u16 = 0;
 pub(crate) enum ClientEvent {
     /// The allocation was granted, so its relayed addresses are available.
     Granted,
-    /// The allocation has moved to this node's new address.
+    /// The allocation has moved to this node's new address, or to a new stream.
     Moved,
     /// A channel was bound and now carries the data to and from this peer.
     Bound { remote: SocketAddr },
@@ -166,6 +167,8 @@ pub(crate) struct Client {
     last_error: Option<u16>,
     /// The mobility ticket (RFC 8016).
     ticket: Option<Vec<u8>>,
+    /// The stream that the allocation is leaving. Closing it too early would delete the allocation.
+    previous_stream: Option<StreamId>,
     /// Servers that have redirected the client.
     redirected_from: Vec<SocketAddr>,
     transactions: SortedMap<TransactionId, Transaction>,
@@ -204,6 +207,7 @@ impl Client {
             delay: RecentDelay::default(),
             last_error: None,
             ticket: None,
+            previous_stream: None,
             redirected_from: Vec::new(),
             transactions: SortedMap::default(),
             queued: VecDeque::new(),
@@ -217,11 +221,8 @@ impl Client {
         client
     }
 
-    /// Sends an Allocate request. Mobility is only requested over UDP, because an allocation on a
-    /// stream is deleted when the stream closes.
     fn allocate(&mut self, env: &mut Env, now: Instant) {
-        let is_mobile = !self.is_stream();
-        self.start_request(env, now, TurnRequest::Allocate { is_mobile }, 0);
+        self.start_request(env, now, TurnRequest::Allocate { is_mobile: true }, 0);
     }
 
     pub(crate) fn access(&self) -> &Access {
@@ -384,48 +385,6 @@ impl Client {
         if std::mem::take(&mut self.is_silent) {
             self.events.push_back(ClientEvent::Recovered);
         }
-    }
-
-    /// Handles a change in the node's NAT mapping. `new_credential` is the credential from the
-    /// server's challenge to the new address.
-    ///
-    /// The allocation is only moved if `is_needed` is set. On an idle node, moving it is not worth
-    /// the traffic.
-    pub(crate) fn on_mapping_changed(
-        &mut self,
-        env: &mut Env,
-        now: Instant,
-        new_credential: Option<&Credential>,
-        is_needed: bool,
-    ) {
-        if !is_needed {
-            self.ticket = None;
-        }
-        if let Some(credential) = new_credential
-            && !self.is_stream()
-        {
-            self.credential = Some(credential.of_user(&self.access.username, &self.access.password));
-        }
-
-        // Responses to pending refreshes would go to the old address, so stop waiting for them.
-        if self.is_granted() {
-            let refreshes = self.transactions.iter().filter(|(_, transaction)| transaction.is_refresh());
-            let stale: Vec<TransactionId> = refreshes.map(|(id, _)| *id).collect();
-            for id in stale {
-                self.remove_transaction(id);
-            }
-        }
-
-        self.probe(env, now);
-    }
-
-    /// Asks the server to move the allocation to the node's current address. Returns `false` if
-    /// there is no mobility ticket.
-    fn try_move(&mut self, env: &mut Env, now: Instant) -> bool {
-        let Some(ticket) = self.ticket.clone() else { return false };
-
-        self.start_request(env, now, TurnRequest::Follow { lifetime: REQUESTED_LIFETIME, ticket }, 0);
-        true
     }
 
     /// Handles expired timers.

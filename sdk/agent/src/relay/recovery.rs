@@ -5,10 +5,10 @@
 //! the code calls *hurrying*:
 //!
 //! * If the relay does not confirm an allocation within about a second, the allocation is
-//!   considered unresponsive and another one is requested over a new stream. The unresponsive
-//!   allocation stays in use until it has been [replaced](super::replace). If it recovers before
-//!   most of its peers have moved, the replacement is dropped instead. On a stream, the response of
-//!   any peer counts as a confirmation, and the deadline follows the delay of recent responses.
+//!   considered unresponsive and a new stream is opened. An allocation on a stream moves there if
+//!   the relay supports that. Any other stays in use until it recovers or has been
+//!   [replaced](super::replace). On a stream, the response of any peer counts as a confirmation, and
+//!   the deadline follows the delay of recent responses.
 //! * Streams that have not connected are redialed every few seconds rather than waiting for TCP's
 //!   retransmission timers. The agent also tries the next relay, if there is one.
 //! * If the relay cannot be reached, the node retries after one second. If the relay rejects the
@@ -171,13 +171,7 @@ impl Relays {
         let Some(client) = self.clients.get(&id) else { return };
         let is_enough = !self.is_outdated(client) && (client.is_stream() || !self.keeps_stream);
 
-        if client.is_stream() {
-            // Each peer that has to move needs a new introduction.
-            let newer = self.clients.values().filter(|other| other.id > id);
-            let moved = newer.map(Client::address_count).max();
-            let is_ahead = 2 * moved.unwrap_or(0) < client.address_count();
-            self.recovered_stream = (is_ahead && !self.retiring.contains_key(&id)).then_some(id);
-        } else {
+        if !client.is_stream() {
             self.udp = Udp::Works;
         }
 

@@ -99,7 +99,7 @@ impl Relays {
         let good = self.clients.values().filter(is_good);
         let has_better = good.clone().any(|client| !client.is_stream());
         let streams = good.filter(|client| client.is_stream()).map(|client| client.id);
-        let best_stream = streams.max_by_key(|id| (Some(*id) == self.recovered_stream, *id));
+        let best_stream = streams.max();
         let is_outranked = |client: &Client| {
             best_stream.is_some_and(|best| client.id < best || (client.id > best && client.is_granted()))
         };

@@ -7,13 +7,15 @@
 //! authentication challenge. On a network that blocks UDP, this lets a node get a relayed address
 //! in two round trips over TCP or three over TLS, including connection setup.
 
+use std::net::IpAddr;
+
 use web_time::{Duration, Instant};
 
 use super::client::{Access, Client};
 use super::{MAX_ALLOCATIONS, RelayEvent, Relays, Server, UNUSED_LIFETIME, Udp};
 use crate::api::{AllocationId, Output, Socket, StreamId};
 use crate::env::Env;
-use crate::stun::{Credential, MAX_ECHO_LEN};
+use crate::stun::{Credential, Datagram, MAX_ECHO_LEN};
 
 /// How long a TURN port may leave the first request unanswered if the relay also has an HTTP port.
 const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -135,7 +137,10 @@ impl Relays {
         self.suspect_until = has_http_port.then_some(now + FIRST_ANSWER_TIMEOUT);
 
         let (username, password) = (access.username.clone(), access.password.clone());
-        let nonce = access.stream_nonce.as_deref().filter(|nonce| nonce.len() <= MAX_ECHO_LEN);
+        // Only a challenge lets a stalled allocation move to this stream.
+        let needs_challenge = self.stalled_allocation(&access.relay).is_some();
+        let nonce =
+            access.stream_nonce.as_deref().filter(|nonce| !needs_challenge && nonce.len() <= MAX_ECHO_LEN);
         let credential = nonce.map(|nonce| Credential::unchallenged(&username, &password, nonce));
         let others = Vec::new();
         let access = Access {
@@ -147,6 +152,40 @@ impl Relays {
             others,
         };
         self.add_client(now, env, access, credential);
+    }
+
+    /// Moves a stalled allocation to the stream of the client `id`, which is then discarded. Returns
+    /// `false` unless `response` is the relay's first challenge on that stream.
+    ///
+    /// A mobility ticket can only be used once, so it must not be spent on a silent stream.
+    pub(super) fn move_stalled_allocation(
+        &mut self,
+        now: Instant,
+        env: &mut Env,
+        id: AllocationId,
+        response: &Datagram<'_>,
+    ) -> bool {
+        let challenged = self.clients.get(&id).filter(|client| client.is_challenged_on_new_stream(response));
+
+        if let Some(stalled) = challenged.and_then(|client| self.stalled_allocation(&client.access().relay))
+            && let Some(new) = self.clients.remove(&id)
+            && let Some(stalled) = self.clients.get_mut(&stalled)
+        {
+            stalled.take_over_stream(env, now, &new, response);
+            self.is_port_suspect = false;
+            return true;
+        }
+        false
+    }
+
+    /// Returns the allocation at this relay that should move to a new stream, if there is one.
+    fn stalled_allocation(&self, relay: &[IpAddr]) -> Option<AllocationId> {
+        let is_stalled = |client: &&Client| {
+            client.needs_new_stream()
+                && client.access().relay == relay
+                && !self.retiring.contains_key(&client.id)
+        };
+        self.clients.values().find(is_stalled).map(|client| client.id)
     }
 
     /// A stream could not be opened, or it has ended.

@@ -191,11 +191,6 @@ impl Client {
         Some(channel.number)
     }
 
-    /// Returns the number of peer addresses that have a permission or a channel.
-    pub(crate) fn address_count(&self) -> usize {
-        self.peers.len()
-    }
-
     /// Returns the peers that have been assigned a channel number.
     pub(crate) fn remotes(&self) -> impl Iterator<Item = SocketAddr> + '_ {
         self.peers.iter().filter(|(_, peer)| peer.channel.is_some()).map(|(remote, _)| *remote)

@@ -93,6 +93,8 @@ impl Client {
         request: &TurnRequest,
         response: &Datagram<'_>,
     ) {
+        self.close_previous_stream(env);
+
         match (request, self.phase) {
             (TurnRequest::Allocate { .. }, Phase::Allocating) => {
                 for relayed in response.relayed() {
@@ -216,11 +218,17 @@ impl Client {
             (TurnRequest::Refresh(_), _) if self.phase == Phase::Closing => self.phase = Phase::Closed,
             // The stream may only be slow or stalled. Closing it would disconnect all of its peers.
             (TurnRequest::Refresh(_), TIMED_OUT) if self.is_granted() && self.is_stream() => {
-                if !self.is_congested(now) {
-                    self.mark_silent();
-                }
+                self.note_stream_timeout(now);
                 self.probe(env, now);
             }
+            // Only the response to this request contains the next ticket.
+            (TurnRequest::Follow { .. }, TIMED_OUT) if self.is_stream() => {
+                self.note_stream_timeout(now);
+                self.request_move(env, now);
+            }
+            // The credential may be from an earlier session, so the error says nothing about a new
+            // allocation.
+            (TurnRequest::Follow { .. }, _) if self.is_stream() => self.fail(Duration::ZERO),
             // The allocation is gone, and a new one can be requested immediately.
             (TurnRequest::Follow { .. }, 405 | 437) | (TurnRequest::Refresh(_), 437) => {
                 self.fail(Duration::ZERO);
@@ -247,9 +255,11 @@ impl Client {
         self.last_error = self.is_closed().then_some(code);
     }
 
-    /// Returns whether the stream has made progress while a request was timing out.
-    fn is_congested(&self, now: Instant) -> bool {
-        self.last_progress.is_some_and(|at| now < at + STREAM_TIMEOUT)
+    /// Reports a stream as silent, unless it has made progress while a request was timing out.
+    fn note_stream_timeout(&mut self, now: Instant) {
+        if self.last_progress.is_none_or(|at| now >= at + STREAM_TIMEOUT) {
+            self.mark_silent();
+        }
     }
 
     /// Returns whether the relay responded with an error, as opposed to being unreachable.

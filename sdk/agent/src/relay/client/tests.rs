@@ -379,16 +379,36 @@ fn an_allocation_follows_the_node() {
     assert_eq!(rig.carry(&mut client), [ClientEvent::Failed { retry: Duration::ZERO }]);
 }
 
-/// An allocation over a stream asks for no mobility ticket.
 #[test]
-fn a_stream_has_no_ticket() {
+fn an_allocation_does_not_move_again_before_its_move_is_confirmed() {
     let mut rig = Rig::new(RelayLimits::default());
-    for (socket, expect) in [(Socket::Main, true), (Socket::Stream(StreamId(1)), false)] {
-        let _client = rig.client(Access { socket, ..access(1, 3600) });
-        let Some(Output::Transmit { payload, .. }) = rig.env.pop() else { panic!("nothing is asked") };
-        let asked = Datagram::parse(&payload).unwrap();
-        assert_eq!(asked.asks_for_ticket(), expect);
-    }
+    let mut client = rig.client(access(1, 3600));
+    rig.carry(&mut client);
+    client.permit(&mut rig.env, rig.now, &[addr("20.0.5.5:5")]);
+    rig.carry(&mut client);
+    client.access.socket = Socket::Stream(StreamId(1));
+    client.mark_silent();
+    assert!(client.needs_new_stream());
+
+    let exchange = |rig: &mut Rig| {
+        let Some(Output::Transmit { payload, .. }) = rig.env.pop() else { panic!("nothing was sent") };
+        rig.give(&payload).remove(0)
+    };
+    rig.source = addr("20.0.9.1:40001");
+    let other = rig.client(Access { socket: Socket::Stream(StreamId(2)), ..access(1, 3600) });
+    let challenge = exchange(&mut rig);
+    client.take_over_stream(&mut rig.env, rig.now, &other, &Datagram::parse(&challenge).unwrap());
+
+    // The allocation moves, but the response is too late.
+    exchange(&mut rig);
+    client.handle_timeout(&mut rig.env, rig.now + STREAM_TIMEOUT);
+    assert!(client.is_silent() && !client.needs_new_stream());
+
+    let spent = client.ticket.clone();
+    let response = exchange(&mut rig);
+    rig.tell(&mut client, &response);
+    assert!(matches!(rig.env.pop(), Some(Output::CloseStream { stream: StreamId(1) })));
+    assert!(client.ticket.is_some() && client.ticket != spent);
 }
 
 #[test]
@@ -397,7 +417,6 @@ fn a_stream_without_progress_becomes_silent_but_keeps_its_allocation() {
     let mut client = rig.client(access(1, 3600));
     rig.carry(&mut client);
     client.access.socket = Socket::Stream(StreamId(1));
-    client.ticket = None;
 
     client.probe(&mut rig.env, rig.now);
     client.record_progress(rig.now + STREAM_TIMEOUT / 2);

@@ -96,21 +96,28 @@ fn device_pairs(world: &World) -> Vec<Option<CandidatePair>> {
 }
 
 #[test]
-fn a_hub_drops_the_replacement_if_its_stream_recovers_before_its_peers_have_moved() {
-    let mut world = hub(RESTRICTED, &[0], 5);
-    pause_ms(&mut world, 3_000);
-    let pairs = device_pairs(&world);
-    let [streams, _] = world.stream_count();
+fn a_hub_moves_its_allocation_from_a_stalled_stream_without_introductions() {
+    for stall_s in [3, 600] {
+        let mut world = hub(RESTRICTED, &[0], 5);
+        pause_ms(&mut world, 3_000);
+        let pairs = device_pairs(&world);
+        let [streams, _] = world.stream_count();
 
-    // No peer can be introduced to the new address.
-    world.is_broker_stalled = true;
-    world.stall_streams(0, Duration::from_secs(3));
-    verify_allocation(&mut world, REQUEST);
-    pause_ms(&mut world, 10_000);
+        // No peer could be introduced to a new address.
+        world.is_broker_stalled = true;
+        world.stall_streams(0, Duration::from_secs(stall_s));
+        verify_allocation(&mut world, REQUEST);
+        pause_ms(&mut world, 10_000);
 
-    assert!(has_replaced_allocation(&world));
-    assert_eq!(world.stream_count()[0], streams);
-    assert_eq!(device_pairs(&world), pairs);
+        assert!(!has_replaced_allocation(&world));
+        assert_eq!(world.stream_count()[0], streams);
+        assert_eq!(device_pairs(&world), pairs);
+
+        world.send_data_to(0, 2);
+        world.send_data_to(3, 0);
+        pause_ms(&mut world, 1_000);
+        assert!(world.nodes[2].has_data && world.nodes[0].has_data);
+    }
 }
 
 #[test]
