@@ -48,6 +48,7 @@ mod probe;
 mod relay_stream;
 mod reopen;
 mod routes;
+mod server_probes;
 mod servers;
 mod shutdown;
 mod transports;

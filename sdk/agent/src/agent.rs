@@ -423,6 +423,7 @@ impl Agent {
         self.review_power(now);
         self.review_socket(now);
         self.review_urgency(now);
+        self.review_server_delay(now);
 
         self.timers.set(Timer::Control, self.control.poll_timeout());
         self.timers.set(Timer::Nat, self.nat.poll_timeout());

@@ -44,6 +44,8 @@ pub(crate) struct Env {
     pub(crate) has_rules: bool,
     /// Whether the node's owner has exhausted the daily relay quota.
     pub(crate) is_over_relay_quota: bool,
+    /// Whether the server's response to a ping is overdue.
+    pub(crate) is_server_overdue: bool,
     /// A limit of a relay, and the time until which it is the likely cause of failed attempts.
     pub(crate) relay_limit: Option<(Limit, Instant)>,
     pub(crate) relay_quota_lifted_at: Option<Instant>,
@@ -114,6 +116,7 @@ impl Env {
             verifier: None,
             has_rules: false,
             is_over_relay_quota: false,
+            is_server_overdue: false,
             relay_limit: None,
             relay_quota_lifted_at: None,
             is_resting: false,

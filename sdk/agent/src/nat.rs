@@ -500,7 +500,7 @@ impl Nat {
         let is_blocked = if self.is_udp_blocked() {
             !self.all_observers().any(Observer::is_responsive)
         } else {
-            !self.observers.is_empty() && self.all_observers().all(Observer::is_unresponsive)
+            !self.observers.is_empty() && self.all_observers().all(Observer::seems_blocked)
         };
         if is_blocked == self.is_udp_blocked() {
             return;

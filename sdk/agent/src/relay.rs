@@ -99,6 +99,11 @@ impl Server {
         self.access.relay == [MEMBER_RELAY_IP]
     }
 
+    /// Returns whether the relay runs on the host with this address.
+    pub(crate) fn is_at(&self, host: IpAddr) -> bool {
+        self.ip == host || self.access.relay.contains(&host)
+    }
+
     /// Returns the public IP address that identifies this relay, if it has one.
     pub(crate) fn key(&self) -> Option<IpAddr> {
         relay_key(&self.access.relay)

@@ -9,6 +9,7 @@ use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{Code, addr};
 use tokio::sync::mpsc;
 
+use super::server_probes::Probes;
 use super::{Driver, Stage};
 use crate::api::explain::{OwnNetwork, Sighting};
 use crate::clock;
@@ -63,6 +64,7 @@ pub(super) struct ServerLink {
     events: mpsc::Receiver<(u64, ControlEvent)>,
     trial_sender: mpsc::Sender<(usize, Trial)>,
     trials: mpsc::Receiver<(usize, Trial)>,
+    probes: Probes,
 }
 
 impl ServerLink {
@@ -82,6 +84,7 @@ impl ServerLink {
             events,
             trial_sender,
             trials,
+            probes: Probes::default(),
         }
     }
 
@@ -177,12 +180,15 @@ impl Driver {
         }
     }
 
-    pub(super) fn try_server(&self, server: usize) {
+    pub(super) fn try_server(&mut self, server: usize) {
         let Some(options) = self.parts.servers.get(server).cloned() else { return };
         let trials = self.link.trial_sender.clone();
+        let probing = self.link.probes.start(server, control::probe_server(options));
 
         self.spawn("server probe", async move {
-            let trial = control::probe_server(options).await;
+            let Some(trial) = probing.await else {
+                return;
+            };
             // The driver may have stopped.
             let _ = trials.send((server, trial)).await;
         });
@@ -300,6 +306,7 @@ impl Driver {
                 self.update_trust(seeds, trust.as_ref());
                 self.replace_servers(seeds);
             }
+            ServerMessage::Pong { .. } => self.link.probes.cancel(self.link.server),
             ServerMessage::Redirect { seeds } => self.follow_redirect(seeds),
             ServerMessage::PassRefused(refusal) => {
                 tracing::warn!(

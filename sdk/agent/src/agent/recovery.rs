@@ -30,6 +30,19 @@ impl Agent {
         }
     }
 
+    /// Leaves it to the control connection to find out when an overdue server is back, and then
+    /// repeats the STUN requests.
+    pub(super) fn review_server_delay(&mut self, now: Instant) {
+        let was_overdue = std::mem::replace(&mut self.env.is_server_overdue, self.control.is_overdue());
+
+        if was_overdue && !self.env.is_server_overdue {
+            self.nat.suspect(now);
+        }
+
+        let server = self.membership.as_ref().map(|membership| membership.server);
+        self.relays.home.set_probed_host(if self.control.is_repeating_trials() { server } else { None });
+    }
+
     /// Tells the control machine how much the node needs its server.
     pub(super) fn review_urgency(&mut self, now: Instant) {
         let is_waiting =

@@ -223,8 +223,7 @@ impl Agent {
 
     /// Returns whether the relay shares an IP address with the node's rendezvous server.
     fn is_at_control_address(&self, relay: &relay::Server) -> bool {
-        let control = self.membership.as_ref().map(|membership| membership.server);
-        control.is_some_and(|ip| ip == relay.ip || relay.access.relay.contains(&ip))
+        self.membership.as_ref().is_some_and(|membership| relay.is_at(membership.server))
     }
 
     /// Returns whether the path to `peer` is still trying to establish a pair through `relay`.

@@ -107,6 +107,11 @@ impl Control {
         matches!(&self.state, State::Member(presence) if presence.outstanding.is_overdue())
     }
 
+    /// Returns whether an overdue server gets a new trial connection every few seconds.
+    pub(crate) fn is_repeating_trials(&self) -> bool {
+        self.is_overdue() && self.urgency == Urgency::Urgent
+    }
+
     /// Sets how much the node needs its server. Higher urgency shortens a running backoff.
     pub(crate) fn set_urgency(&mut self, env: &mut Env, now: Instant, urgency: Urgency) {
         let has_grown = urgency > self.urgency;

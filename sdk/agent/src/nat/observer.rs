@@ -63,7 +63,10 @@ enum ServerStatus {
     /// The server has responded, and no request has timed out since.
     Responsive,
     /// A request timed out after all retransmissions, and there has been no response since.
-    Unresponsive,
+    Unresponsive {
+        /// Whether the control connection was silent too, so that UDP may not be the cause.
+        was_server_overdue: bool,
+    },
 }
 
 /// The result of passing a datagram to an observer.
@@ -138,10 +141,15 @@ impl Observer {
         self.credential.as_ref()
     }
 
-    /// Returns whether requests are timing out, which suggests that UDP to or from the server is
-    /// blocked in this address family.
+    /// Returns whether requests are timing out.
     pub(crate) fn is_unresponsive(&self) -> bool {
-        self.status == ServerStatus::Unresponsive
+        matches!(self.status, ServerStatus::Unresponsive { .. })
+    }
+
+    /// Returns whether the last request timed out while the control connection was working, which
+    /// suggests that UDP to or from the server is blocked in this address family.
+    pub(crate) fn seems_blocked(&self) -> bool {
+        self.status == ServerStatus::Unresponsive { was_server_overdue: false }
     }
 
     /// Returns the mapped address that the server reported most recently.
@@ -209,7 +217,7 @@ impl Observer {
                 let should_back_off = self.is_unresponsive() && any_server_responds;
                 self.retry_delay =
                     if should_back_off { MAX_RETRY_DELAY.min(self.retry_delay * 2) } else { RETRY_DELAY };
-                self.status = ServerStatus::Unresponsive;
+                self.status = ServerStatus::Unresponsive { was_server_overdue: env.is_server_overdue };
                 self.schedule_next(env, now, self.retry_delay);
             }
             // The server rate-limits unauthenticated requests per source address, so retry with an

@@ -14,6 +14,8 @@
 //! * If the relay cannot be reached, the node retries after one second. If the relay rejects the
 //!   request, the regular delay still applies.
 
+use std::net::IpAddr;
+
 use web_time::{Duration, Instant};
 
 use super::client::Client;
@@ -43,6 +45,8 @@ pub(super) struct Recovery {
     pub(super) is_interrupted: bool,
     /// UDP counts as blocked unless the STUN server responds by then.
     pub(super) udp_until: Option<Instant>,
+    /// Whether the node is already opening trial connections to the relay's host.
+    is_host_probed: bool,
 }
 
 impl Recovery {
@@ -122,6 +126,12 @@ impl Relays {
         }
     }
 
+    /// Sets the server to which the node is repeatedly opening trial connections, if any. They
+    /// reveal the end of an outage, so a relay on the same host is not redialed meanwhile.
+    pub(crate) fn set_probed_host(&mut self, host: Option<IpAddr>) {
+        self.recovery.is_host_probed = host.zip(self.server()).is_some_and(|(host, relay)| relay.is_at(host));
+    }
+
     fn control_trip(&self) -> Duration {
         self.server.as_ref().and_then(|server| server.round_trip).unwrap_or_default()
     }
@@ -134,7 +144,7 @@ impl Relays {
         let is_usable = |client: &Client| self.is_lasting_stream(client) && !self.is_outdated(client);
         let is_waiting = self.dial.is_running() && !self.clients.values().any(is_usable);
 
-        let is_due = self.recovery.hurry_until.is_some() && is_waiting;
+        let is_due = self.recovery.hurry_until.is_some() && is_waiting && !self.recovery.is_host_probed;
         let dialled_at = self.recovery.dialled_at.filter(|_| is_due)?;
         Some(dialled_at + REDIAL_MARGIN + 4 * self.control_trip())
     }

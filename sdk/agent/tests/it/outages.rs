@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use meetpoint_agent::{BackoffConfig, Config, Ended, Event, Input, Output, Socket};
-use meetpoint_proto::wire::{PeerInfo, Refusal, ServerMessage};
+use meetpoint_proto::wire::{ClientMessage, PeerInfo, Refusal, ServerMessage};
 use meetpoint_proto::{Code, EffectiveNetwork, Evidence, NetworkClass, NodeId};
 
 use crate::rig::{MS, Rig, config};
@@ -117,6 +117,27 @@ fn a_node_without_udp_only_pauses_its_stun_requests_while_nothing_is_waiting() {
     rig.input(Input::Connect { request: 1, peer: "node-2".to_owned(), wait: false });
     rig.advance(SECOND);
     assert!(requests(&rig) > before);
+}
+
+#[test]
+fn udp_only_counts_as_blocked_while_the_server_responds() {
+    let reports_blocked_udp = |rig: &mut Rig| {
+        let mut messages = rig.messages().into_iter();
+        messages
+            .any(|message| matches!(message, ClientMessage::Behavior { behavior } if behavior.udp_blocked))
+    };
+    let mut rig = Rig::new(1);
+    rig.join_with(|welcome| welcome.stun = Some(Rig::stun_access()));
+    rig.input(Input::Connect { request: 1, peer: "node-2".to_owned(), wait: false });
+
+    rig.advance(6 * SECOND);
+    assert!(!reports_blocked_udp(&mut rig));
+
+    for seq in 0..5 {
+        rig.tell(ServerMessage::Pong { seq });
+        rig.advance(SECOND);
+    }
+    assert!(reports_blocked_udp(&mut rig));
 }
 
 fn peer(id: u8, name: &str) -> PeerInfo {

@@ -134,6 +134,22 @@ fn wanted_node_does_not_wait_for_a_stream_to_a_relay_that_is_gone() {
     assert_eq!(streams(&rig.take()).len(), 1, "it dials the other relay");
 }
 
+#[test]
+fn a_relay_is_not_redialed_while_trial_connections_probe_its_host() {
+    let mut rig = Rig::new(1);
+    rig.join_with(|welcome| welcome.stun = Some(access(true)));
+    rig.input(Input::Connect { request: 1, peer: "node-2".to_owned(), wait: false });
+    rig.advance(1_000 * MS);
+    assert_ne!(streams(&rig.take()), []);
+
+    rig.advance(3_500 * MS);
+    assert_eq!(streams(&rig.take()), []);
+
+    rig.tell(ServerMessage::Pong { seq: 1 });
+    rig.advance(MS);
+    assert_ne!(streams(&rig.take()), []);
+}
+
 /// The welcome's nonce goes with the first request on a stream, and with none of a datagram.
 #[test]
 fn a_stream_is_asked_with_the_welcomes_nonce() {
