@@ -1,4 +1,4 @@
-#!/usr/bin/env -S node --experimental-websocket --no-warnings
+#!/usr/bin/env node
 // @ts-check
 // Runs a page in a headless browser. README.md describes the options.
 

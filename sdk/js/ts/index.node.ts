@@ -17,15 +17,6 @@ interface Addon {
   Session: new (notify: Notify) => Session & { exit(isMainThread: boolean): void };
 }
 
-type WsClient = new (...parameters: unknown[]) => {
-  on(event: string, listener: () => void): void;
-  close(): void;
-  terminate(): void;
-};
-
-/** Limits the closing handshake, for which `ws` would keep the process alive for 30 seconds. */
-const CLOSE_TIMEOUT_MS = 1000;
-
 setLoader(async (options) => {
   const backend = process.env.MEETPOINT_BACKEND;
   if (backend === "wasm") return loadFallback(options);
@@ -63,34 +54,6 @@ function loadNative(): Loaded {
 async function loadFallback({ wasm, log }: LoadOptions): Promise<Loaded> {
   const source = wasm ?? (await readFile(findInstallation().wasm));
 
-  // Node.js has a global WebSocket since version 22.
-  if (typeof WebSocket === "undefined") {
-    Object.assign(globalThis, { WebSocket: webSocketClass() });
-  }
-
   const isFile = source instanceof URL && source.protocol === "file:";
   return loadWasm(isFile ? await readFile(source) : source, log);
-}
-
-function webSocketClass(): WsClient {
-  let Client: WsClient;
-  try {
-    Client = nodeRequire()("ws") as WsClient;
-  } catch (cause) {
-    const message = "this version of Node.js has no WebSocket; run `npm install ws`, or use Node.js 22";
-    throw new MeetpointError("start", message, { cause });
-  }
-
-  return class extends Client {
-    constructor(...parameters: unknown[]) {
-      super(...parameters);
-      // Unlike in a browser, an error event without a listener would terminate the process.
-      this.on("error", () => {});
-    }
-
-    override close(): void {
-      super.close();
-      AbortSignal.timeout(CLOSE_TIMEOUT_MS).addEventListener("abort", () => this.terminate());
-    }
-  };
 }

@@ -71,7 +71,7 @@ fn the_jose_backend_signs_valid_passes() {
 fn prepare(test: &str) -> Option<(Lab, TempDir)> {
     let lab = lab_or_skip(test)?;
     let Some(modules) = std::env::var_os("GUIDE_NODE_MODULES") else {
-        skip(test, "needs Node.js 20 and the npm packages that tests/run installs");
+        skip(test, "needs Node.js 26 and the npm packages that tests/run installs");
         return None;
     };
 

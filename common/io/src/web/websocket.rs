@@ -74,9 +74,7 @@ impl WebSocket {
     /// Returns the reason if the host does not even make an attempt.
     pub fn connect(url: &str, protocols: &[&str]) -> Result<Self, String> {
         if !global("WebSocket").is_function() {
-            let reason = "this JavaScript runtime has no WebSocket; use Node.js 22 or later, or \
-                          start it with --experimental-websocket";
-            return Err(reason.to_owned());
+            return Err("this JavaScript runtime has no WebSocket; use Node.js 26 or newer".to_owned());
         }
 
         let socket = open(url, protocols).map_err(|error| {
