@@ -10,9 +10,9 @@
 # tools/packages/build assembles the release image without a container engine. It reads the image
 # configuration from the last stage of this file.
 
-# The builder can be any image with Rust 1.95 or newer, a C compiler, make and CA certificates. It
+# The builder can be any image with Rust 1.100 or newer, a C compiler, make and CA certificates. It
 # needs glibc 2.36 or newer to support packed relocations, which save about a megabyte.
-ARG BUILDER=rust:1.95-bookworm
+ARG BUILDER=rust:1.100-bookworm
 FROM ${BUILDER} AS build
 
 # Optional path to a prebuilt binary in the build context, which skips compilation. Its shared

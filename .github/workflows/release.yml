@@ -10,7 +10,7 @@ permissions:
 
 env:
   # The same programs need the same compiler.
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
   MEETPOINT_RELEASE_KEY: ${{ vars.MEETPOINT_RELEASE_KEY }}
   MEETPOINT_MAINTAINER: ${{ vars.MEETPOINT_MAINTAINER }}
 
@@ -133,7 +133,7 @@ jobs:
           python-version: "3.11"
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - uses: actions/download-artifact@v7
         with:
           name: release

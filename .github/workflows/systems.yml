@@ -9,7 +9,7 @@ permissions:
   contents: read
 
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 jobs:
   test:
@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 120
     # The tests install Debian's packages, and create namespaces as root.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -30,7 +30,7 @@ jobs:
       # Debian's Node.js is too old for the npm package.
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
       - run: .ci/run --only tools

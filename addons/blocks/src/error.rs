@@ -1,5 +1,6 @@
 //! The errors of the directory. Their messages say what to do.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fmt, io};
@@ -88,8 +89,14 @@ impl fmt::Display for Rebuild {
     }
 }
 
-impl From<postcard::Error> for DirectoryError {
-    fn from(error: postcard::Error) -> Self {
+impl From<postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>> for DirectoryError {
+    fn from(error: postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>) -> Self {
+        Self::Format(error.to_string())
+    }
+}
+
+impl From<postcard::SerializerError<Infallible, Infallible>> for DirectoryError {
+    fn from(error: postcard::SerializerError<Infallible, Infallible>) -> Self {
         Self::Format(error.to_string())
     }
 }

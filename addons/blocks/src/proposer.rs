@@ -58,7 +58,7 @@ impl Proposer {
         match &self.role {
             Role::Single => self.replica.write(Vec::new(), command, PersistMode::SyncData).await,
             Role::Leader(group) => {
-                let encoded = postcard::to_allocvec(&command)?;
+                let encoded = postcard::to_vec(&command)?;
                 let outcome = group.propose(encoded.into()).await;
                 let outcome = outcome.map_err(|error| DirectoryError::Unavailable(error.to_string()))?;
                 Ok(postcard::from_bytes(&outcome)?)

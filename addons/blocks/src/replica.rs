@@ -164,7 +164,7 @@ impl meetpoint_raft_types::Store for Replica {
         Box::pin(async move {
             let command = postcard::from_bytes(&command).map_err(DirectoryError::from)?;
             let applied = self.write(position, command, PersistMode::Buffer).await?;
-            Ok(postcard::to_allocvec(&applied).map_err(DirectoryError::from)?)
+            Ok(postcard::to_vec(&applied).map_err(DirectoryError::from)?)
         })
     }
 

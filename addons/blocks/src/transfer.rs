@@ -24,7 +24,7 @@ pub(crate) fn export(store: Option<&Store>, parts: &mpsc::Sender<Vec<u8>>) -> Re
         for space in [Space::Blocks, Space::Index, Space::Lists] {
             for entry in snapshot.iter(store.space(space)) {
                 let (key, value) = entry.into_inner()?;
-                part = postcard::to_extend(&(space, &*key, &*value), part)?;
+                postcard::to_extend(&(space, &*key, &*value), &mut part)?;
                 if part.len() >= PART_LEN {
                     send(std::mem::take(&mut part))?;
                 }

@@ -32,7 +32,7 @@ impl Batch {
         encode(&(has_payloads, self)).into()
     }
 
-    pub(crate) fn from_command(command: &[u8]) -> postcard::Result<Self> {
+    pub(crate) fn from_command(command: &[u8]) -> Result<Self, crate::error::DecodeError> {
         postcard::from_bytes::<(bool, Self)>(command).map(|(_, batch)| batch)
     }
 
@@ -108,5 +108,5 @@ pub(crate) type Decision = Result<Outcome, Refusal>;
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     #[allow(clippy::expect_used, reason = "postcard can serialize all of these types")]
-    postcard::to_allocvec(value).expect("serialization cannot fail")
+    postcard::to_vec(value).expect("serialization cannot fail")
 }

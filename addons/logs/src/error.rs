@@ -1,5 +1,6 @@
 //! Why a server can't store or lead.
 
+use std::convert::Infallible;
 use std::io;
 
 use meetpoint_raft_types::MoveAside;
@@ -40,8 +41,10 @@ impl From<rusqlite::Error> for Error {
     }
 }
 
-impl From<postcard::Error> for Error {
-    fn from(_: postcard::Error) -> Self {
+pub(crate) type DecodeError = postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>;
+
+impl From<DecodeError> for Error {
+    fn from(_: DecodeError) -> Self {
         Self::Format
     }
 }

@@ -195,11 +195,11 @@ impl Consensus {
         }
         let confirm = async {
             self.registry.recall(|| state(&self.raft).membership_config.membership().clone()).await?;
-            Ok(self.registry.store_confirmations().await)
+            self.registry.store_confirmations().await
         };
         let reason = tokio::select! {
             error = self.registry.failure() => error,
-            Err(error) = confirm => error,
+            Err::<!, _>(error) = confirm => error,
             Err(error) = self.enable_elections() => error,
             Err(error) = self.registry.establish() => error,
             Some(Err(panic)) = groups.join_next() => failed(panic),

@@ -7,9 +7,9 @@ use std::sync::{Arc, LazyLock};
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, ready};
+use meetpoint_io::tls::crypto_provider;
 use meetpoint_proto::ClusterSecret;
 use rcgen::{CertifiedKey, KeyPair};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ static CERTIFICATE: LazyLock<CertifiedKey<KeyPair>> =
 
 pub(crate) fn acceptor(protocols: &[&[u8]]) -> TlsAcceptor {
     let key = PrivatePkcs8KeyDer::from(CERTIFICATE.signing_key.serialize_der());
-    let builder = ServerConfig::builder_with_provider(Arc::new(default_provider()));
+    let builder = ServerConfig::builder_with_provider(Arc::new(crypto_provider()));
     let builder = builder.with_safe_default_protocol_versions().expect("TLS").with_no_client_auth();
     let mut config = builder.with_single_cert(vec![CERTIFICATE.cert.der().clone()], key.into()).expect("TLS");
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
@@ -37,7 +37,7 @@ pub(crate) fn acceptor(protocols: &[&[u8]]) -> TlsAcceptor {
 pub(crate) fn connector() -> TlsConnector {
     let mut roots = RootCertStore::empty();
     roots.add(CERTIFICATE.cert.der().clone()).expect("a certificate");
-    let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(crypto_provider()));
     let builder = builder.with_safe_default_protocol_versions().expect("TLS");
     Arc::new(builder.with_root_certificates(roots).with_no_client_auth()).into()
 }

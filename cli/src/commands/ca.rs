@@ -100,7 +100,7 @@ fn is_valid(cert_file: &Path, trusted: &Path, names: &[String]) -> bool {
     roots.add_parsable_certificates(
         CertificateDer::pem_file_iter(trusted).into_iter().flatten().map_while(Result::ok),
     );
-    let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+    let algorithms = meetpoint_io::tls::crypto_provider().signature_verification_algorithms.all;
     let has_name = |name: &String| {
         ServerName::try_from(name.replace('*', "any-label"))
             .is_ok_and(|name| verify_server_name(&cert, &name).is_ok())

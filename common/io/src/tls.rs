@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{
+    CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::SigningKey;
@@ -31,6 +33,15 @@ pub struct ServerCertificate<'a> {
     pub now: UnixTime,
 }
 
+/// Returns the cryptography for all TLS and QUIC connections, which is that of ring.
+///
+/// It has no post-quantum key exchange. [`crate::post_quantum`] provides one.
+#[must_use]
+#[expect(deprecated, reason = "we add the post-quantum key exchange whose absence rustls warns about")]
+pub fn crypto_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// A configuration for TLS 1.2 and 1.3 that accepts a certificate if `check` does.
 ///
 /// # Errors
@@ -39,7 +50,7 @@ pub fn client_config<F>(check: F) -> Result<ClientConfig, Error>
 where
     F: Fn(ServerCertificate<'_>) -> Result<(), Error> + Send + Sync + 'static,
 {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let verifier = Verifier { check, algorithms: provider.signature_verification_algorithms };
     Ok(ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
@@ -55,7 +66,7 @@ where
 pub fn client_config_trusting(given: Vec<CertificateDer<'static>>) -> Result<ClientConfig, Error> {
     let mut roots = native_roots();
     roots.add_parsable_certificates(given.clone());
-    let algorithms = ring::default_provider().signature_verification_algorithms.all;
+    let algorithms = crypto_provider().signature_verification_algorithms.all;
     client_config(move |shown| {
         // A self-signed certificate usually calls itself an authority, and the check of chains refuses such a one for a server.
         if given.contains(shown.end_entity) {
@@ -106,7 +117,7 @@ pub fn verify(public_key: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let public_key = public_key.into();
     let Ok(key) = webpki::RawPublicKeyEntity::try_from(&public_key) else { return false };
 
-    let algorithms = ring::default_provider().signature_verification_algorithms.all;
+    let algorithms = crypto_provider().signature_verification_algorithms.all;
     algorithms.iter().any(|algorithm| key.verify_signature(*algorithm, message, signature).is_ok())
 }
 
@@ -124,7 +135,7 @@ impl Validity {
     #[must_use]
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let parsed = ParsedCertificate::try_from(certificate).ok()?;
-        let algorithms = ring::default_provider().signature_verification_algorithms.all;
+        let algorithms = crypto_provider().signature_verification_algorithms.all;
         // The library reveals the dates only in its errors about a time that is too early or too late.
         let refusal = |at_s| {
             let at = UnixTime::since_unix_epoch(Duration::from_secs(at_s));
@@ -215,7 +226,7 @@ mod tests {
         let key = if holds_key { certified.signing_key } else { rcgen::KeyPair::generate().unwrap() };
         let key = ring::sign::any_supported_type(&PrivatePkcs8KeyDer::from(key.serialize_der()).into());
         let identity = CertifiedKey::new(vec![certified.cert.der().clone()], key.unwrap());
-        let server = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let server = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_protocol_versions(&[version])
             .unwrap()
             .with_no_client_auth()

@@ -106,48 +106,70 @@ byte_id!(
     /// The unique identifier of a node, which is its Ed25519 public key.
     ///
     /// A node ID is formatted as 52 lowercase base32 characters. Parsing is case-insensitive.
-    NodeId, 32, true
+    NodeId,
+    32,
+    true
 );
 byte_id!(
     /// An Ed25519 public key that is not a node's (a cluster's, a token's).
-    PublicKey, 32, true
+    PublicKey,
+    32,
+    true
 );
 byte_id!(
     /// An Ed25519 signature.
-    Signature, 64, true
+    Signature,
+    64,
+    true
 );
 byte_id!(
     /// A random value used once in a join.
-    Nonce, 32, true
+    Nonce,
+    32,
+    true
 );
 byte_id!(
     /// A presence: a node's stay at one server, from welcome to disconnect.
-    PresenceId, 16, true
+    PresenceId,
+    16,
+    true
 );
 byte_id!(
     /// A process of a node: made anew at each start, and sent with each join.
-    InstanceId, 16, true
+    InstanceId,
+    16,
+    true
 );
 byte_id!(
     /// Identifies the single-use ticket of one introduction.
-    TicketId, 16, true
+    TicketId,
+    16,
+    true
 );
 byte_id!(
     /// Names a join token without revealing it; derived from its secret.
-    TokenId, 10, true
+    TokenId,
+    10,
+    true
 );
 byte_id!(
     /// Names a cluster secret without revealing it; derived from it and the cluster's name.
-    SecretId, 10, true
+    SecretId,
+    10,
+    true
 );
 byte_id!(
     /// HMAC-SHA256 over a join's transcript.
-    Mac, 32, true
+    Mac,
+    32,
+    true
 );
 byte_id!(
     /// Lets a node come back without join token or secret. It names the membership and proves nothing: that is done by the
     /// node's fresh signature. So it may be sent, and goes on from one presence to the next. Never logged.
-    ResumeToken, 32, false
+    ResumeToken,
+    32,
+    false
 );
 byte_id!(
     /// The SHA-256 fingerprint of the public key in a server's TLS certificate.
@@ -155,19 +177,27 @@ byte_id!(
     /// The hash covers the certificate's `SubjectPublicKeyInfo`, so the fingerprint stays the same
     /// if the certificate is renewed with the same key. It is formatted as 52 lowercase base32
     /// characters.
-    Fingerprint, 32, true
+    Fingerprint,
+    32,
+    true
 );
 byte_id!(
     /// Keys the checks of one direction of one ticket. Never logged.
-    TicketKey, 32, false
+    TicketKey,
+    32,
+    false
 );
 byte_id!(
     /// An X25519 public key, made for one introduction.
-    AgreementKey, 32, true
+    AgreementKey,
+    32,
+    true
 );
 byte_id!(
     /// The content of a dial-back: a node that can repeat it has received it.
-    DialBackNonce, 16, false
+    DialBackNonce,
+    16,
+    false
 );
 
 impl NodeId {

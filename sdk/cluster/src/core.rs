@@ -221,7 +221,7 @@ impl Core {
             let added = self.feature_metadata.lock();
             details.metadata.extend(added.iter().map(|(key, value)| ((*key).to_owned(), value.clone())));
             drop(added);
-            let bytes = postcard::to_allocvec(&details).unwrap_or_default();
+            let bytes = postcard::to_vec(&details).unwrap_or_default();
             if bytes.len() > MAX_DETAILS {
                 return Err(MetadataError { len: bytes.len() });
             }
@@ -262,7 +262,7 @@ fn profile(node: &Node, started_unix_ms: u64, metadata: &BTreeMap<&'static str, 
     let name = node.name().parse().expect("a node's name is valid");
     let metadata = metadata.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect();
     let details = Details { metadata, ..Details::default() };
-    Profile { name, started_unix_ms, details: postcard::to_allocvec(&details).unwrap_or_default() }
+    Profile { name, started_unix_ms, details: postcard::to_vec(&details).unwrap_or_default() }
 }
 
 /// Compares the clock with the server's until the member ends, and says when it is wrong.

@@ -81,9 +81,9 @@ impl HandshakeQueue {
         let shrink = |limit| (limit > MIN_SLOTS).then_some(limit - 1);
         let grow = |limit| (limit < MAX_SLOTS).then_some(limit + 1);
 
-        if was_slow && self.limit.fetch_update(Relaxed, Relaxed, shrink).is_ok() {
+        if was_slow && self.limit.try_update(Relaxed, Relaxed, shrink).is_ok() {
             slot.forget();
-        } else if !was_slow && is_full && self.limit.fetch_update(Relaxed, Relaxed, grow).is_ok() {
+        } else if !was_slow && is_full && self.limit.try_update(Relaxed, Relaxed, grow).is_ok() {
             self.slots.add_permits(1);
         }
     }

@@ -24,7 +24,7 @@ use crate::key::NodeKey;
 mod web;
 
 #[cfg(not(target_family = "wasm"))]
-use rustls::crypto::ring::default_provider as provider;
+use meetpoint_io::tls::crypto_provider as provider;
 #[cfg(target_family = "wasm")]
 use web::provider;
 

@@ -19,7 +19,6 @@ use meetpoint_io::tls::{ServerCertificate, issuer};
 use meetpoint_proto::id::Fingerprint;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::ring;
 use rustls::pki_types::CertificateDer;
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, Error, OtherError};
@@ -127,9 +126,12 @@ impl ServerVerifier {
     fn public(&self) -> Option<&WebPkiServerVerifier> {
         let verifier = self.public.get_or_init(|| {
             // The builder refuses an empty store: then no public certificate is trusted.
-            WebPkiServerVerifier::builder_with_provider(self.roots.load(), Arc::new(ring::default_provider()))
-                .build()
-                .ok()
+            WebPkiServerVerifier::builder_with_provider(
+                self.roots.load(),
+                Arc::new(meetpoint_io::tls::crypto_provider()),
+            )
+            .build()
+            .ok()
         });
         verifier.as_deref()
     }

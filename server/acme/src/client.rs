@@ -12,9 +12,9 @@ use hyper::{Method, Request, Response, StatusCode};
 use instant_acme::{BodyWrapper, BytesResponse, HttpClient};
 use meetpoint_io::dial::Dial;
 use meetpoint_io::http;
+use meetpoint_io::tls::crypto_provider;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -40,7 +40,7 @@ impl Client {
                 "no root certificates found on this machine; install ca-certificates or set SSL_CERT_FILE",
             ));
         }
-        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+        let builder = ClientConfig::builder_with_provider(Arc::new(crypto_provider()));
         let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
         let tls = Arc::new(builder.with_root_certificates(roots).with_no_client_auth()).into();
         Ok(Self { tls, retry_after: Arc::default() })

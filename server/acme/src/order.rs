@@ -13,8 +13,8 @@ use instant_acme::{
     NewOrder, OrderStatus, Problem, RetryPolicy,
 };
 use meetpoint_io::tls::Validity;
+use meetpoint_io::tls::crypto_provider;
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
@@ -118,7 +118,7 @@ impl Issued {
             let key = PrivateKeyDer::from_pem_slice(
                 self.key.as_deref().or(fixed_key).unwrap_or_default().as_bytes(),
             )?;
-            Ok(CertifiedKey::from_der(chain, key, &default_provider())?)
+            Ok(CertifiedKey::from_der(chain, key, &crypto_provider())?)
         };
         load().map(Arc::new).map_err(|error| format!("failed to load the certificate: {error}"))
     }

@@ -248,7 +248,7 @@ async fn keep_shared_ports_open(
     mut addresses: watch::Receiver<Addresses>,
     inboxes: &Inboxes,
 ) -> Infallible {
-    let Some(mut shared) = shared else { return std::future::pending().await };
+    let Some(mut shared) = shared else { std::future::pending::<!>().await };
 
     loop {
         let bound = shared.bind(addresses.borrow_and_update().relay_ips());
@@ -258,7 +258,7 @@ async fn keep_shared_ports_open(
             warn!("{error}");
             tokio::time::sleep(REBIND_INTERVAL).await;
         } else if addresses.changed().await.is_err() {
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         }
     }
 }

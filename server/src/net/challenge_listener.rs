@@ -67,7 +67,7 @@ impl ChallengeListener {
 
     /// Serves clients until the future is dropped.
     pub(crate) async fn run(self, challenges: Challenges) -> Infallible {
-        let Some((socket, gate)) = self.0 else { return std::future::pending().await };
+        let Some((socket, gate)) = self.0 else { std::future::pending::<!>().await };
         let mut connections = JoinSet::new();
         loop {
             let (mut stream, peer, mut permit) = gate.accept(&socket).await;

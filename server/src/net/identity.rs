@@ -26,6 +26,7 @@ use std::time::Duration;
 use meetpoint_acme::{HostName, is_validation};
 use meetpoint_io::file::Stamp;
 use meetpoint_io::tls::Validity;
+use meetpoint_io::tls::crypto_provider;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::seed::Host;
 use meetpoint_raft_types::MoveAside;
@@ -33,7 +34,6 @@ use meetpoint_relay::{STUN_ALPN, TURN_ALPN};
 use parking_lot::{Mutex, RwLock};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::ServerConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
@@ -195,7 +195,7 @@ impl Identity {
         self: &Arc<Self>,
         protocols: &[&[u8]],
     ) -> Result<Arc<ServerConfig>, IdentityError> {
-        let mut provider = default_provider();
+        let mut provider = crypto_provider();
         provider.kx_groups.insert(0, meetpoint_io::post_quantum::X25519MLKEM768);
 
         let builder =
@@ -458,7 +458,7 @@ fn mismatch_reason(error: &rustls::Error) -> String {
 fn assemble(cert: &str, key: &str) -> Result<LoadedCertificate, FileFault> {
     let mut chain = pem::certificates(cert).map_err(FileFault::Cert)?;
     let key = pem::private_key(key).map_err(FileFault::Key)?;
-    let signer = default_provider().key_provider.load_private_key(key);
+    let signer = crypto_provider().key_provider.load_private_key(key);
     let kinds = "unsupported private key: expected RSA (2048 to 4096 bits), ECDSA (named curve P-256 or \
                  P-384) or Ed25519";
     let signer = signer.map_err(|_| FileFault::Key(kinds.to_owned()))?;

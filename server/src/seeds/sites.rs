@@ -35,6 +35,8 @@ use crate::store::seeds::SeedRow;
 use crate::types::seed_host::lookup;
 use crate::util::uplink::uplink_ips;
 
+const ALL_IPV4: RangeInclusive<Ipv4Addr> = Ipv4Addr::UNSPECIFIED..=Ipv4Addr::BROADCAST;
+
 /// How often host names and network interfaces are refreshed.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -206,7 +208,7 @@ impl Sites {
         let lans = match own.iter().find(|ip| ip.is_ipv4()) {
             Some(ip) if machine.ips.contains(ip) => machine.networks.clone(),
             // The server is behind a NAT, so any private network may share its public address.
-            Some(_) => vec![Ipv4Addr::UNSPECIFIED..=Ipv4Addr::BROADCAST],
+            Some(_) => vec![ALL_IPV4],
             None => Vec::new(),
         };
 

@@ -146,8 +146,8 @@ impl Shared {
 fn block(number: usize) -> [u8; BLOCK_BYTES] {
     let mut rng = SeededRng::new(number as u64);
     let mut block = [0; BLOCK_BYTES];
-    for word in block.chunks_exact_mut(8) {
-        word.copy_from_slice(&rng.next_u64().to_le_bytes());
+    for word in block.as_chunks_mut().0 {
+        *word = rng.next_u64().to_le_bytes();
     }
     block
 }

@@ -187,7 +187,7 @@ fn tells(process: &mut Process, event: &str, names: &[&str]) {
         assert!(!line.contains(r#""quorum":false"#), "{line}");
         let line: Value = serde_json::from_str(line).ok()?;
         let listed = line["members"].as_array().filter(|_| event == "up").into_iter().flatten();
-        let told = Some(&line["member"]).filter(|_| events.iter().any(|event| line["event"] == *event));
+        let told = events.iter().any(|event| line["event"] == *event).then_some(&line["member"]);
         for member in listed.chain(told) {
             missing.retain(|name| member["name"] != *name || event == "up" && member["state"] != "alive");
         }

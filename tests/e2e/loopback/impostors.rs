@@ -141,7 +141,7 @@ impl Rig {
         let listener = self.runtime.block_on(TcpListener::bind((ip, 0))).expect("a port");
         let addr = listener.local_addr().expect("an address");
         let (certificate, key) = self.issue(&addr.ip().to_string());
-        let tls = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let tls = ServerConfig::builder_with_provider(Arc::new(meetpoint_io::tls::crypto_provider()))
             .with_safe_default_protocol_versions()
             .expect("TLS")
             .with_no_client_auth()

@@ -55,7 +55,7 @@ async fn relay(server: &Server, heard: Arc<Mutex<Vec<u8>>>) -> String {
     let CertifiedKey { cert, signing_key } =
         rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a certificate");
     let key = PrivatePkcs8KeyDer::from(signing_key.serialize_der()).into();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(meetpoint_io::tls::crypto_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("TLS")

@@ -24,7 +24,7 @@ const JOIN_WITH_PASS: &str = "import { pass } from './pass.mjs';
 const node = await join({ server: 'http://localhost:8080', pass });";
 
 /// TypeScript has the oldest version that the guide promises. The lints use the newest one.
-const TOOLS: [&str; 4] = ["jose@6.3.1", "vite@8.4.6", "typescript@5.7.3", "@types/node@20.19.43"];
+const TOOLS: [&str; 4] = ["jose@6.3.1", "vite@8.4.6", "typescript@5.7.3", "@types/node@26.6.13"];
 
 /// The expected error proves that the declarations were found, and that the types are not `any`.
 const TYPESCRIPT_PROGRAM: &str = "

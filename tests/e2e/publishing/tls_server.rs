@@ -4,13 +4,13 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 
-use rustls::crypto::ring::default_provider;
+use meetpoint_io::tls::crypto_provider;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 /// Returns the port, and the certificate in PEM. `answer` gets the server's URL, and the path and body of a request.
 pub(super) fn start(mut answer: impl FnMut(&str, &str, &[u8]) -> String + Send + 'static) -> (u16, String) {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
-    let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("versions")
         .with_no_client_auth()

@@ -63,7 +63,7 @@ pub fn lan(bytes: &[u8]) {
     let (port, name_len, is_named) = (input.u16(), input.below(80), input.byte().is_multiple_of(2));
     let name = String::from_utf8_lossy(input.take(name_len)).into_owned();
     let full_name = String::from_utf8_lossy(input.rest());
-    let found = fuzzing::service(&full_name, Some(&*name).filter(|_| is_named), &ips, port);
+    let found = fuzzing::service(&full_name, is_named.then_some(&*name), &ips, port);
     assert!(found.len() <= MAX_ADDRESSES);
     for seed in found {
         let found = is_hint(&seed);
@@ -195,7 +195,8 @@ pub fn report(bytes: &[u8]) {
             NetworkClass::Unreachable,
             NetworkClass::PublicReachable,
         ];
-        Some(input.pick(&known)).filter(|_| input.byte().is_multiple_of(2))
+        let picked = input.pick(&known);
+        input.byte().is_multiple_of(2).then_some(picked)
     });
     let presence = input.byte();
     let attempts: Vec<Attempt> = (0..input.below(4)).map(|_| attempt(&mut input)).collect();

@@ -9,8 +9,8 @@ use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 use std::task::Poll;
 
+use meetpoint_io::tls::crypto_provider;
 use meetpoint_server::fuzzing::accept_tls;
-use rustls::crypto::ring::default_provider;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -75,7 +75,7 @@ pub fn tls(bytes: &[u8]) {
 /// Accepts a connection, and echoes its data until EOF.
 async fn echo(pipe: &Pipe, delivered: &RefCell<Vec<u8>>) -> io::Result<()> {
     let key = CERTIFICATE.signing_key.serialize_der().try_into().expect("a PKCS#8 key");
-    let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_safe_default_protocol_versions()
         .and_then(|config| {
             config.with_no_client_auth().with_single_cert(vec![CERTIFICATE.cert.der().clone()], key)
@@ -110,7 +110,7 @@ impl<'a> Client<'a> {
     fn new(version: &'static SupportedProtocolVersion, pipe: &'a Pipe) -> Self {
         let mut roots = RootCertStore::empty();
         roots.add(CERTIFICATE.cert.der().clone()).expect("a root certificate");
-        let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let config = ClientConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_protocol_versions(&[version])
             .expect("a supported version")
             .with_root_certificates(roots)

@@ -106,7 +106,8 @@ impl World {
     pub(super) fn relay_access(&self) -> RelayAccess {
         let [tcp, tls] = STREAM_PORTS;
         let is_tls = self.relaying.is_tls_only;
-        let (tcp, tls) = (Some(tcp).filter(|_| !is_tls), Some(tls).filter(|_| is_tls));
+        let tcp = (!is_tls).then_some(tcp);
+        let tls = is_tls.then_some(tls);
         RelayAccess { ips: vec![IpAddr::V4(SERVER[0])], tcp, tls }
     }
 

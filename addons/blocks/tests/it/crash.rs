@@ -27,7 +27,7 @@ async fn writer() {
     for writer in 0..WRITERS {
         let directory = directory.clone();
         writers.spawn(async move {
-            for batch in 0.. {
+            for batch in 0..u32::MAX {
                 let blocks = (0..BLOCKS).map(|block| location(&name(writer, batch, block), true)).collect();
                 send(&directory, writer, &batch.to_string(), NOW_MS, blocks).await;
                 writeln!(std::io::stdout().lock(), "acknowledged {writer} {batch}").expect("a reader");

@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use meetpoint_io::tls::crypto_provider;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio::io::{AsyncRead, ReadBuf, join, split};
@@ -20,7 +20,7 @@ const REMEDY: &str = "the `https` option requires TLS 1.3, or TLS 1.2 with ECDHE
                       `passthrough`";
 
 pub(super) async fn connect(wire: Wire, name: ServerName<'static>, protocol: &[u8]) -> io::Result<Wire> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(crypto_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
     let mut config =
         builder.dangerous().with_custom_certificate_verifier(Arc::new(Unchecked)).with_no_client_auth();
@@ -80,7 +80,7 @@ impl ServerCertVerifier for Unchecked {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let mut schemes = default_provider().signature_verification_algorithms.supported_schemes();
+        let mut schemes = crypto_provider().signature_verification_algorithms.supported_schemes();
         schemes.extend([SignatureScheme::ECDSA_NISTP521_SHA512, SignatureScheme::RSA_PKCS1_SHA1]);
         schemes
     }

@@ -71,7 +71,7 @@ impl Group {
                 }
             }
             if let Ok(Err(_)) = timeout(RETRY_INTERVAL, registry.changed()).await {
-                return std::future::pending().await;
+                std::future::pending::<!>().await;
             }
         }
     }

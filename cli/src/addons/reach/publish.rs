@@ -177,8 +177,8 @@ impl Publisher {
         let until_s = (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default() + lifetime).as_secs();
         let link = |outcome: &Outcome| {
             let query = keys.link_query(outcome.address.as_ref()?.host()?, until_s)?;
-            Some(format!("{}/?{query}", printable(outcome.url.as_ref()?)))
-                .filter(|_| is_same_name(&outcome.offer, offer))
+            let url = printable(outcome.url.as_ref()?);
+            is_same_name(&outcome.offer, offer).then(|| format!("{url}/?{query}"))
         };
         let links: Vec<String> = match &*self.state.borrow() {
             State::Answered(_, outcomes) => outcomes.iter().filter_map(link).collect(),

@@ -6,8 +6,8 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use meetpoint_io::tls::crypto_provider;
 use parking_lot::Mutex;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
@@ -62,9 +62,9 @@ fn mutual_tls(pem: &std::path::Path) -> TlsAcceptor {
     std::fs::write(pem, own.cert.pem() + &own.signing_key.serialize_pem()).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(own.cert.der().clone()).unwrap();
-    let clients = WebPkiClientVerifier::builder_with_provider(roots.into(), default_provider().into());
+    let clients = WebPkiClientVerifier::builder_with_provider(roots.into(), crypto_provider().into());
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
-    let config = ServerConfig::builder_with_provider(default_provider().into())
+    let config = ServerConfig::builder_with_provider(crypto_provider().into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_client_cert_verifier(clients.build().unwrap())

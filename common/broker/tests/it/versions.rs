@@ -61,7 +61,7 @@ fn a_newer_node_joins() {
         let later = r#"{"type":"of_the_future","x":1}"#;
         say(&mut rig, conn, later);
         let sent = format!(r#"{{"type":"hello","later":{{"x":[1]}}, {},"revision":7}}"#, members());
-        say(&mut rig, conn, &if is_changed { sent.replace("[1]", "[2]") } else { sent.clone() });
+        say(&mut rig, conn, &sent.replace("[1]", if is_changed { "[2]" } else { "[1]" }));
         say(&mut rig, conn, later);
         let challenge = encode(&ServerMessage::Challenge(rig.challenge(conn).unwrap()));
         let digests = [sent, challenge].map(Sha256::digest);

@@ -34,11 +34,10 @@ impl Encoder {
         let start = self.0.len();
         self.0.extend_from_slice(&[0; PREFIX_LEN]);
         #[allow(clippy::expect_used, reason = "postcard supports all of the wire types")]
-        let mut all =
-            postcard::to_extend(value, std::mem::take(&mut self.0)).expect("wire types always serialize");
-        let len = (all.len() - start - PREFIX_LEN) as u32;
-        all[start..start + PREFIX_LEN].copy_from_slice(&len.to_le_bytes());
-        self.0 = all;
+        postcard::to_extend(value, &mut self.0).expect("wire types always serialize");
+
+        let len = (self.0.len() - start - PREFIX_LEN) as u32;
+        self.0[start..start + PREFIX_LEN].copy_from_slice(&len.to_le_bytes());
     }
 
     /// Takes all that was added, as messages.

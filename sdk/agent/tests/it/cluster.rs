@@ -126,7 +126,7 @@ fn impossible_change_of_the_cluster_is_an_error() {
         rig.join_with(|welcome| {
             welcome.kind = kind;
             welcome.effective = was;
-            welcome.stun = Some(Rig::stun_access()).filter(|_| was == Public);
+            welcome.stun = (was == Public).then(Rig::stun_access);
         });
         rig.take();
         rig.sent.clear();

@@ -124,7 +124,7 @@ impl QuorumRecord {
     pub fn encode(&self) -> Vec<u8> {
         let [rule, previous] = [&self.rule, &self.previous].map(|rule| rule.as_ref().map(Quorum::to_string));
         let text = RecordText { version: self.version, rule, previous, is_joint: self.is_joint };
-        postcard::to_extend(&text, Vec::new()).unwrap_or_default()
+        postcard::to_vec(&text).unwrap_or_default()
     }
 
     /// `None` if the bytes are no record, or have a rule that this version does not know.

@@ -179,8 +179,10 @@ impl Writer {
         true
     }
 
-    pub(crate) fn finish(self, epoch: u64) -> Vec<u8> {
-        postcard::to_extend(&epoch, self.frame).unwrap_or_default()
+    pub(crate) fn finish(mut self, epoch: u64) -> Vec<u8> {
+        // An integer always serializes.
+        let _ = postcard::to_extend(&epoch, &mut self.frame);
+        self.frame
     }
 }
 

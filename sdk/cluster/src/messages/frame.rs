@@ -8,6 +8,8 @@
 //! A later revision may add bytes behind the members of a structure, and kinds of heads at the end: what this revision does not
 //! know it skips, or refuses by [`Refusal::Unsupported`].
 
+use std::convert::Infallible;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use meetpoint::{RecvStream, SendStream};
 use serde::de::DeserializeOwned;
@@ -110,7 +112,11 @@ pub(super) enum FrameError {
     #[error("frame is too large: {0} bytes")]
     TooLong(usize),
     #[error("malformed frame: {0}")]
-    Malformed(#[from] postcard::Error),
+    Malformed(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>),
+    #[error("failed to encode a frame: {0}")]
+    Encode(#[from] postcard::SerializerError<Infallible, Infallible>),
+    #[error("frame is truncated")]
+    Truncated,
 }
 
 /// Reads frames.
@@ -165,7 +171,7 @@ pub(super) async fn write<T: Serialize + ?Sized>(
 
 /// Encodes one structure as a frame.
 pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, FrameError> {
-    let body = postcard::to_allocvec(value)?;
+    let body = postcard::to_vec(value)?;
     let mut frame = BytesMut::with_capacity(4 + body.len());
     frame.put_u32_le(body.len() as u32);
     frame.put_slice(&body);
@@ -174,7 +180,7 @@ pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, FrameErr
 
 /// The bytes in front of a message's payload, without length and number. The trace follows the structure.
 pub(super) fn head(head: &Head, trace: &[u8]) -> Bytes {
-    let body = postcard::to_allocvec(head).unwrap_or_default();
+    let body = postcard::to_vec(head).unwrap_or_default();
     let len = body.len() + trace.len();
     let mut bytes = BytesMut::with_capacity(2 + len);
     bytes.put_u16_le(len as u16);
@@ -193,11 +199,11 @@ pub(super) fn put_message(batch: &mut BytesMut, number: u64, head: &Bytes, paylo
 /// Parses a message's frame. The head is `None` if this revision does not know its kind.
 pub(super) fn read_message(mut frame: Bytes) -> Result<(u64, Option<Traced>, Bytes), FrameError> {
     if frame.len() < 10 {
-        return Err(postcard::Error::DeserializeUnexpectedEnd.into());
+        return Err(FrameError::Truncated);
     }
     let (number, len) = (frame.get_u64_le(), usize::from(frame.get_u16_le()));
     if frame.len() < len {
-        return Err(postcard::Error::DeserializeUnexpectedEnd.into());
+        return Err(FrameError::Truncated);
     }
     let head = frame.split_to(len);
     let head = postcard::take_from_bytes(&head).ok().map(|(head, rest)| (head, Trace::read(rest)));
@@ -235,10 +241,10 @@ mod tests {
             [7, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 3, b'j', b'o', b'b', b'x']
         );
         let hello = Hello { revision: 1, series: 300, lane: 2 };
-        assert_eq!(postcard::to_allocvec(&hello).unwrap(), [1, 172, 2, 2]);
+        assert_eq!(postcard::to_vec(&hello).unwrap(), [1, 172, 2, 2]);
         let notice = Notice::Refused { number: 5, refusal: Refusal::NoReceiver };
-        assert_eq!(postcard::to_allocvec(&notice).unwrap(), [1, 5, 0]);
-        assert_eq!(postcard::to_allocvec(&Notice::Taken(vec![3, 4])).unwrap(), [0, 2, 3, 4]);
+        assert_eq!(postcard::to_vec(&notice).unwrap(), [1, 5, 0]);
+        assert_eq!(postcard::to_vec(&Notice::Taken(vec![3, 4])).unwrap(), [0, 2, 3, 4]);
     }
 
     #[test]

@@ -226,7 +226,7 @@ impl Gossip {
     fn write(&self, messenger: &Messenger, key: &str, value: Option<Bytes>) -> Result<(), WriteError> {
         let change = self.state.lock().write(self.clock.unix_ms(), key, value.clone())?;
         let _ = self.changes.lock().send((key.to_owned(), value));
-        let payload = postcard::to_allocvec(&change).unwrap_or_default();
+        let payload = postcard::to_vec(&change).unwrap_or_default();
         self.topics.lock().publish(CHANGES, payload.into());
         self.carry_out(messenger);
         Ok(())
@@ -234,7 +234,7 @@ impl Gossip {
 }
 
 fn send_gossip(messenger: &Messenger, to: NodeId, talk: &GossipMessage) {
-    messenger.gossip(to, postcard::to_allocvec(talk).unwrap_or_default().into());
+    messenger.gossip(to, postcard::to_vec(talk).unwrap_or_default().into());
 }
 
 /// As many messages as the changes need.

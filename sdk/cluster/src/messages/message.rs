@@ -226,13 +226,13 @@ impl Received {
 pub struct CodecError(String);
 
 impl CodecError {
-    fn new(error: &postcard::Error) -> Self {
+    fn new(error: &impl fmt::Display) -> Self {
         Self(format!("failed to encode or decode the value: {error}"))
     }
 }
 
 pub(crate) fn to_bytes<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, CodecError> {
-    postcard::to_allocvec(value).map(Bytes::from).map_err(|error| CodecError::new(&error))
+    postcard::to_vec(value).map(Bytes::from).map_err(|error| CodecError::new(&error))
 }
 
 pub(crate) fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {

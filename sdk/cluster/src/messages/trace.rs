@@ -50,7 +50,7 @@ impl Trace {
         let mut fields = HashMap::new();
         global::get_text_map_propagator(|propagator| propagator.inject(&mut fields));
         let fields =
-            if fields.is_empty() { Vec::new() } else { postcard::to_allocvec(&fields).unwrap_or_default() };
+            if fields.is_empty() { Vec::new() } else { postcard::to_vec(&fields).unwrap_or_default() };
         Self { fields: if fields.len() > MAX_LEN { Vec::new() } else { fields } }
     }
 

@@ -44,7 +44,7 @@ async fn server() -> Server {
     let fingerprint = Fingerprint::from_bytes(
         Sha256::digest(rcgen::PublicKeyData::subject_public_key_info(&signing_key)).into(),
     );
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(meetpoint_io::tls::crypto_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

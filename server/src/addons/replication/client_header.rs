@@ -24,10 +24,10 @@ impl ClientHeader {
         let first = (self.addr, matches!(self.security, Security::Handshake));
         let frame = match (self.arrived_at, self.security) {
             (Some(at), Security::Terminated(binding)) => {
-                postcard::to_allocvec(&(first, at, binding.map(ChannelBinding::to_bytes)))
+                postcard::to_vec(&(first, at, binding.map(ChannelBinding::to_bytes)))
             }
-            (Some(at), _) => postcard::to_allocvec(&(first, at)),
-            (None, _) => postcard::to_allocvec(&first),
+            (Some(at), _) => postcard::to_vec(&(first, at)),
+            (None, _) => postcard::to_vec(&first),
         };
         frame.map_err(io::Error::other)
     }
@@ -56,13 +56,10 @@ mod tests {
             assert_eq!((header.addr, header.to_frame().unwrap()), (addr, frame));
             (header.security, header.arrived_at)
         };
-        assert!(matches!(read(postcard::to_allocvec(&(addr, true)).unwrap()), (Security::Handshake, None)));
-        assert!(matches!(
-            read(postcard::to_allocvec(&(addr, false, at)).unwrap()),
-            (Security::Plain, Some(_))
-        ));
+        assert!(matches!(read(postcard::to_vec(&(addr, true)).unwrap()), (Security::Handshake, None)));
+        assert!(matches!(read(postcard::to_vec(&(addr, false, at)).unwrap()), (Security::Plain, Some(_))));
         for binding in [None, Some([7_u8; ChannelBinding::LEN])] {
-            let (security, _) = read(postcard::to_allocvec(&(addr, false, at, binding)).unwrap());
+            let (security, _) = read(postcard::to_vec(&(addr, false, at, binding)).unwrap());
             assert!(
                 matches!(security, Security::Terminated(read) if read.map(ChannelBinding::to_bytes) == binding)
             );

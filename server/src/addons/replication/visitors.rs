@@ -60,7 +60,7 @@ async fn pass_on_one(
 ) -> io::Result<()> {
     let LeaderLink { opener, over, .. } = timeout(LEADER_TIMEOUT, proxy.any_link()).await?;
     let mut to_leader = opener.open().await?;
-    let header = postcard::to_allocvec(&(VISITOR_MARK, entrypoint, ends)).map_err(io::Error::other)?;
+    let header = postcard::to_vec(&(VISITOR_MARK, entrypoint, ends)).map_err(io::Error::other)?;
     Channel::on(&mut to_leader).send_frame(&header).await?;
     let copy = copy_bidirectional_with_sizes(&mut tcp, &mut to_leader, BUFFER_BYTES, BUFFER_BYTES);
     over.run_until_cancelled(copy).await.transpose().map(drop)

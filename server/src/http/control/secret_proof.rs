@@ -34,7 +34,6 @@ pub(super) enum Verdict {
 
 impl Verdict {
     /// The headers of the response, or the refusal.
-    #[expect(clippy::result_large_err, reason = "a handler's answer")]
     pub(super) fn into_headers(self) -> Result<HeaderMap, Response> {
         let Self::Proven { proof, seeds } = self else {
             let differs = [(PROOF_HEADER, HeaderValue::from_static(DIFFERS))];

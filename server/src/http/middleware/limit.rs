@@ -101,7 +101,6 @@ impl Default for UnauthenticatedLimiter {
 
 impl UnauthenticatedLimiter {
     /// Counts a signature operation for a source, or refuses it with 429.
-    #[expect(clippy::result_large_err, reason = "a handler's answer")]
     pub(crate) fn pass(&self, now: Instant, source: IpAddr) -> Result<(), Response> {
         let mut limiter = self.0.lock();
         match limiter.count(now, Key::source(source)) {

@@ -52,7 +52,7 @@ impl SeedInvitation {
             port: self.port,
             home: self.home.as_ref().map(SeedAddr::to_string),
         };
-        let mut bytes = postcard::to_stdvec(&fields).expect("arrays, strings and numbers always serialize");
+        let mut bytes = postcard::to_vec(&fields).expect("arrays, strings and numbers always serialize");
         bytes.extend_from_slice(&Sha256::digest(&bytes)[..CHECKSUM_LEN]);
         format!("{PREFIX}{}", BASE32_NOPAD.encode(&bytes).to_ascii_lowercase())
     }

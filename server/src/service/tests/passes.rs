@@ -3,7 +3,7 @@
 use data_encoding::BASE64URL_NOPAD;
 use ed25519_dalek::Signer as _;
 use jsonwebtoken::Algorithm;
-use jsonwebtoken::crypto::{CryptoProvider, JwkUtils};
+use jsonwebtoken::crypto::{CryptoProvider, KeyUtils};
 use jsonwebtoken::errors::ErrorKind;
 use meetpoint_proto::wire::Pass;
 use serde_json::{Value, json};
@@ -118,7 +118,7 @@ async fn embedding_program_keeps_its_own_jwt_provider() {
     static REFUSING: CryptoProvider = CryptoProvider {
         signer_factory: |_, _| Err(ErrorKind::InvalidAlgorithm.into()),
         verifier_factory: |_, _| Err(ErrorKind::InvalidAlgorithm.into()),
-        jwk_utils: JwkUtils::new_unimplemented(),
+        key_utils: KeyUtils::new_unimplemented(),
     };
     let (service, _dir) = with_issuer().await;
     code(&service, NOW, showing(pass(&json!({})))).await.unwrap();

@@ -42,7 +42,7 @@ impl JoinedChangesets {
             let at = self.part_for(part);
             let rows = &mut self.changeset[at].rows;
             for row in &part.rows {
-                let key = postcard::to_allocvec(&key_of(part, table, row)).expect("values always serialize");
+                let key = postcard::to_vec(&key_of(part, table, row)).expect("values always serialize");
                 let place = *self.places.entry((name, key)).or_insert(rows.len());
                 match rows.get_mut(place) {
                     Some(earlier) => earlier.clone_from(row),

@@ -101,7 +101,7 @@ impl Devices {
     /// datagrams as one.
     fn attach(&mut self, index: u32) -> Result<XdpLink, AnyError> {
         let program = program(&mut self.ebpf)?;
-        let id = program.attach_to_if_index(index, XdpMode::Driver)?;
+        let id = program.attach(index, XdpMode::Driver)?;
         Ok(program.take_link(id)?)
     }
 }

@@ -87,7 +87,7 @@ impl Installer {
         let next_hop = route.and_then(|(source, destination)| self.next_hop(source, destination));
         let rule = Rule { next_hop: next_hop.unwrap_or_default(), ..rule };
         if entry.stored != Some(rule) {
-            match self.rules.insert(flow, rule, 0) {
+            match self.rules.insert(&flow, &rule, 0) {
                 Ok(()) => entry.stored = Some(rule),
                 Err(error) => debug!(%error, "failed to install forwarding rule in the kernel"),
             }

@@ -62,7 +62,6 @@ fn verifier_reason(error: &(dyn Error + 'static)) -> Option<String> {
 
 fn load(object: &[u8]) -> Result<Ebpf, AnyError> {
     let mut ebpf = EbpfLoader::new()
-        .btf(None)
         .verifier_log_level(VerifierLogLevel::STATS)
         .map_max_entries("rules", MAX_RULES)
         .map_max_entries("slots", MAX_CHANNELS)

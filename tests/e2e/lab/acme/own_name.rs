@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_io::tls::crypto_provider;
 use meetpoint_io::tls::{Validity, client_config};
 use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, Server};
@@ -14,7 +15,6 @@ use meetpoint_test_support::poll::poll;
 use meetpoint_test_support::turn_client::{Client, Wire};
 use rustls::RootCertStore;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -84,7 +84,7 @@ impl Rig {
             let issued_s = Validity::of(shown.end_entity).map_or(0, |validity| validity.not_before_s);
             let issued = UnixTime::since_unix_epoch(Duration::from_secs(issued_s));
             let own = ParsedCertificate::try_from(shown.end_entity)?;
-            let algorithms = default_provider().signature_verification_algorithms.all;
+            let algorithms = crypto_provider().signature_verification_algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&own, &roots, shown.intermediates, issued, algorithms)?;
             verify_server_name(&own, shown.server_name)
         });

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
+use meetpoint_io::tls::crypto_provider;
 use meetpoint_test_support::binary::STEP_TIMEOUT;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::Value;
@@ -92,7 +92,7 @@ impl Mock<String> {
         let own = params.self_signed(&key).expect("a certificate");
         std::fs::write(ca, own.pem()).expect("a file");
         let key = PrivatePkcs8KeyDer::from(key.serialize_der()).into();
-        let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_safe_default_protocol_versions();
         let config =
             config.expect("TLS").with_no_client_auth().with_single_cert(vec![own.der().clone()], key);

@@ -60,7 +60,7 @@ fn random_cases_keep_the_properties() {
     let search = || {
         while failures.lock().len() < max_failures
             && let Ok(number) =
-                played.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| (n < cases).then_some(n + 1))
+                played.try_update(Ordering::Relaxed, Ordering::Relaxed, |n| (n < cases).then_some(n + 1))
         {
             let plan = generate::plan(first + number);
             let case_started = Instant::now();

@@ -476,7 +476,7 @@ fn redirection_is_followed_only_if_authenticated_and_allowed() {
         let mut rig = Rig::new(RelayLimits::default());
         let (mut client, id) = asking(&mut rig, Access { others, ..access(1, 3600) });
         let key = client.credential.as_ref().unwrap().key().clone();
-        let answer = stun::testing::redirection(id, to.map(addr), Some(&key).filter(|_| signed));
+        let answer = stun::testing::redirection(id, to.map(addr), signed.then_some(&key));
         assert!(rig.tell(&mut client, &answer));
         match expect {
             Some(expect) => {

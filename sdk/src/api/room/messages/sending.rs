@@ -312,7 +312,7 @@ impl Sending {
             let count = if chunks[1].is_empty() { 1 } else { 2 };
             if send.write_all_chunks(&mut chunks[..count]).await.is_err() {
                 // The reader fails too, after it has processed the remaining acknowledgements.
-                return pending().await;
+                pending::<!>().await;
             }
         }
     }

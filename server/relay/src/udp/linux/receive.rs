@@ -62,7 +62,7 @@ impl Receiver {
             |kind: SocketKind| MultiHeaders::preallocate(MAX_DATAGRAMS_PER_CALL, kind.control_space());
         let mut buffers = vec![0; MAX_DATAGRAMS_PER_CALL * BUFFER_STRIDE_BYTES].into_boxed_slice();
         // The memory for usual datagrams is taken now, so that a flood does not increase resident memory.
-        for buffer in buffers.chunks_exact_mut(BUFFER_STRIDE_BYTES) {
+        for buffer in buffers.as_chunks_mut::<BUFFER_STRIDE_BYTES>().0 {
             buffer[..ETHERNET_MTU_BYTES].fill(1);
         }
         Self { buffers, headers: SocketKind::ALL.map(headers), batch_len: MIN_DATAGRAMS_PER_CALL }
@@ -97,9 +97,9 @@ impl Receiver {
         kind: SocketKind,
         mut take: impl FnMut(Option<IpAddr>, SocketAddr, &[u8]),
     ) -> io::Result<usize> {
-        let mut slices: Vec<_> = self
-            .buffers
-            .chunks_exact_mut(BUFFER_STRIDE_BYTES)
+        let (buffers, _) = self.buffers.as_chunks_mut::<BUFFER_STRIDE_BYTES>();
+        let mut slices: Vec<_> = buffers
+            .iter_mut()
             .take(self.batch_len)
             .map(|buffer| [IoSliceMut::new(&mut buffer[..MAX_DATAGRAM_BYTES])])
             .collect();

@@ -61,7 +61,6 @@ pub(super) struct VerifiedMessage {
 impl NodeMessage {
     /// Verifies the sender. The message must have the members in `about`, and its `cluster` must match if it has one, so that a message
     /// signed for another purpose can't be replayed here.
-    #[expect(clippy::result_large_err, reason = "the error is the handler's HTTP response")]
     pub(super) fn verify(
         self,
         admin: Result<Admin, Denied>,

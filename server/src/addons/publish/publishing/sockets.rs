@@ -111,7 +111,7 @@ impl PublicSockets {
                         admit(entrypoint, tcp, ends);
                     }
                 }
-                else => return std::future::pending().await,
+                else => std::future::pending::<!>().await,
             }
         }
     }

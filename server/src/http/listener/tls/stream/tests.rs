@@ -1,8 +1,9 @@
 //! The stream against a client of `tokio-rustls`.
 
+use meetpoint_io::tls::crypto_provider;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::{cipher_suite, default_provider};
+use rustls::crypto::ring::cipher_suite;
 use rustls::pki_types::{PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, SupportedCipherSuite};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
@@ -30,12 +31,12 @@ impl Rig {
         let certificate = params.self_signed(&key).unwrap().der().clone();
         let mut roots = RootCertStore::empty();
         roots.add(certificate.clone()).unwrap();
-        let provider = Arc::new(CryptoProvider { cipher_suites: vec![suite], ..default_provider() });
+        let provider = Arc::new(CryptoProvider { cipher_suites: vec![suite], ..crypto_provider() });
         let server =
             ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
         let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
         let server = server.with_no_client_auth().with_single_cert(vec![certificate], key).unwrap();
-        let client = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let client = ClientConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_safe_default_protocol_versions()
             .unwrap();
         let mut client = client.with_root_certificates(roots).with_no_client_auth();
