@@ -1,6 +1,5 @@
 //! The errors of the directory. Their messages say what to do.
 
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fmt, io};
@@ -89,14 +88,14 @@ impl fmt::Display for Rebuild {
     }
 }
 
-impl From<postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>> for DirectoryError {
-    fn from(error: postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>) -> Self {
+impl From<postcard::DeserializerError<postcard::UnexpectedEnd, !>> for DirectoryError {
+    fn from(error: postcard::DeserializerError<postcard::UnexpectedEnd, !>) -> Self {
         Self::Format(error.to_string())
     }
 }
 
-impl From<postcard::SerializerError<Infallible, Infallible>> for DirectoryError {
-    fn from(error: postcard::SerializerError<Infallible, Infallible>) -> Self {
+impl From<postcard::SerializerError<!, !>> for DirectoryError {
+    fn from(error: postcard::SerializerError<!, !>) -> Self {
         Self::Format(error.to_string())
     }
 }

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use meetpoint_proto::logs::{Change, GroupSettings, Outcome, Refusal};
 use serde::{Deserialize, Serialize};
 
+pub(crate) type DecodeError = postcard::DeserializerError<postcard::UnexpectedEnd, !>;
+
 /// The most commands of a batch.
 pub(crate) const MAX_COMMANDS: usize = 8_192;
 
@@ -32,7 +34,7 @@ impl Batch {
         encode(&(has_payloads, self)).into()
     }
 
-    pub(crate) fn from_command(command: &[u8]) -> Result<Self, crate::error::DecodeError> {
+    pub(crate) fn from_command(command: &[u8]) -> Result<Self, DecodeError> {
         postcard::from_bytes::<(bool, Self)>(command).map(|(_, batch)| batch)
     }
 

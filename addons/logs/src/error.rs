@@ -1,11 +1,12 @@
 //! Why a server can't store or lead.
 
-use std::convert::Infallible;
 use std::io;
 
 use meetpoint_raft_types::MoveAside;
 use rusqlite::ErrorCode;
 use thiserror::Error;
+
+use crate::batch::DecodeError;
 
 /// A failure of the store or of replication. A write that fails changes nothing.
 #[derive(Debug, Error)]
@@ -40,8 +41,6 @@ impl From<rusqlite::Error> for Error {
         }
     }
 }
-
-pub(crate) type DecodeError = postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>;
 
 impl From<DecodeError> for Error {
     fn from(_: DecodeError) -> Self {

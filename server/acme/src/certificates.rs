@@ -332,7 +332,9 @@ impl Certificates {
         pending: Option<PendingOrder>,
     ) -> Result<Issued, OrderError> {
         let account_key = self.account_key.get_or_try_init(async || {
-            let key = KeyPair::generate().map_err(|error| error.to_string())?.serialize_pem();
+            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+                .map_err(|error| error.to_string())?
+                .serialize_pem();
             let saved = self.vault.save(ACCOUNT_ENTRY, Some(key.clone())).await;
             saved.map(|()| key).map_err(|error| format!("failed to store the ACME account key: {error}"))
         });

@@ -85,7 +85,7 @@ fn certificate(name: &HostName, key_authorization: &str) -> Result<Arc<Certified
     let mut parameters = parameters(name)?;
     parameters.custom_extensions = vec![CustomExtension::new_acme_identifier(hash.as_ref())];
 
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let signer = sign::any_ecdsa_type(&PrivatePkcs8KeyDer::from(key.serialize_der()).into())?;
     // `CertifiedKey::from_der` would reject the critical extension.
     Ok(Arc::new(CertifiedKey::new(vec![parameters.self_signed(&key)?.into()], signer)))

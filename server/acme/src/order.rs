@@ -209,7 +209,7 @@ impl Order<'_> {
 
         let key = match self.fixed_key {
             Some(_) => None,
-            None => Some(KeyPair::generate()?.serialize_pem()),
+            None => Some(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_pem()),
         };
         (self.store)(PendingOrder { url: order.url().to_owned(), key: key.clone(), by_http: self.by_http })
             .await;

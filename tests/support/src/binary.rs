@@ -37,9 +37,11 @@ pub fn example(name: &str) -> PathBuf {
 
 /// Returns Cargo's output directory for the profile of the running test.
 pub(crate) fn profile_directory() -> PathBuf {
-    // Tests are in target/PROFILE/deps, and benchmarks in target/PROFILE.
     let own = std::env::current_exe().expect("the path of this executable");
-    own.ancestors().skip(1).find(|dir| !dir.ends_with("deps")).expect("target/PROFILE").to_owned()
+    let directory = own.parent().expect("a directory");
+
+    // Tests are several levels below target/PROFILE. Benchmarks may have been copied elsewhere.
+    directory.ancestors().find(|dir| dir.join(".cargo-lock").exists()).unwrap_or(directory).to_owned()
 }
 
 /// Returns the path of a file that Cargo has built with the same profile as the running test.

@@ -8,7 +8,7 @@ use std::process::Command;
 pub const SDK_FEATURES: [&str; 6] = ["browsers", "dns", "mdns", "portmap", "rendezvous", "webrtc"];
 
 /// The most crates that the SDK may depend on, by default and with all features.
-pub const MAX_SDK_CRATES: [usize; 2] = [111, 218];
+pub const MAX_SDK_CRATES: [usize; 2] = [111, 220];
 
 /// Returns the distinct lines that `cargo tree` prints in `dir` with these arguments.
 pub fn tree(dir: &Path, args: &[&str]) -> BTreeSet<String> {

@@ -8,8 +8,6 @@
 //! A later revision may add bytes behind the members of a structure, and kinds of heads at the end: what this revision does not
 //! know it skips, or refuses by [`Refusal::Unsupported`].
 
-use std::convert::Infallible;
-
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use meetpoint::{RecvStream, SendStream};
 use serde::de::DeserializeOwned;
@@ -112,9 +110,9 @@ pub(super) enum FrameError {
     #[error("frame is too large: {0} bytes")]
     TooLong(usize),
     #[error("malformed frame: {0}")]
-    Malformed(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>),
+    Malformed(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, !>),
     #[error("failed to encode a frame: {0}")]
-    Encode(#[from] postcard::SerializerError<Infallible, Infallible>),
+    Encode(#[from] postcard::SerializerError<!, !>),
     #[error("frame is truncated")]
     Truncated,
 }

@@ -55,10 +55,11 @@ fn opens_in_three_round_trips_with_both_dtls_versions() {
 fn rejects_a_wrong_certificate_of_any_length() {
     for supports_dtls13 in [true, false] {
         for name_len in [1, 3_000] {
-            let other = rcgen::generate_simple_self_signed(["a".repeat(name_len)]).unwrap();
+            let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+            let params = rcgen::CertificateParams::new(["a".repeat(name_len)]).unwrap();
             let mut identity = Identity::generate().unwrap();
-            identity.certificate.certificate = other.cert.der().to_vec();
-            identity.certificate.private_key = other.signing_key.serialize_der();
+            identity.certificate.certificate = params.self_signed(&key).unwrap().der().to_vec();
+            identity.certificate.private_key = key.serialize_der();
 
             let mut network = Network::with_page(Instant::now(), identity, supports_dtls13);
             network.run(5);
