@@ -22,8 +22,10 @@ pub(super) fn secrets(mut error: Error, command: &Command, argv: &[OsString]) ->
         // An empty value stays as it is, so that the error reports it as missing.
         let is_secret = !value.is_empty() && flag.as_deref().is_some_and(|flag| is_secret(command, flag));
         error.insert(ContextKind::InvalidValue, shown(&value, is_secret));
-    } else if let Some(word) = flag.filter(|word| argv.iter().any(|given| given == &**word)) {
-        let before = argv.iter().take_while(|given| *given != &*word).filter_map(|given| given.to_str());
+    } else if let Some(word) = flag
+        && let Some(position) = argv.iter().position(|given| is_shown_as(given, &word))
+    {
+        let before = argv[..position].iter().filter_map(|given| given.to_str());
         let last_flag = before.filter(|given| given.starts_with("--")).last().unwrap_or_default();
         let is_secret = !is_flag(&word) && (may_be_secret(&word) || is_secret(command, last_flag));
         error.insert(ContextKind::InvalidArg, shown(&word, is_secret));
@@ -33,6 +35,13 @@ pub(super) fn secrets(mut error: Error, command: &Command, argv: &[OsString]) ->
         }
     }
     error
+}
+
+/// Returns whether clap shows an argument as `word`. If the argument starts with two hyphens, as a
+/// key in PEM does, clap omits everything from the first `=`.
+fn is_shown_as(argument: &OsString, word: &str) -> bool {
+    let rest = argument.to_str().and_then(|argument| argument.strip_prefix(word));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('='))
 }
 
 fn is_flag(word: &str) -> bool {
