@@ -93,7 +93,7 @@ impl Page {
         let (status, text) = self.status_and_text();
         let head = Response::builder().status(status).header(CACHE_CONTROL, "no-store");
         let head = match self {
-            Self::Moved(url) => head.header(LOCATION, url),
+            Self::Moved(url) => head.header(LOCATION, url.as_bytes()),
             Self::Denied(Denial::PasswordNeeded) => {
                 head.header(WWW_AUTHENTICATE, r#"Basic realm="Visitors", charset="UTF-8""#)
             }

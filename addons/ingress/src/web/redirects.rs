@@ -47,7 +47,9 @@ fn public_url(url: &HeaderValue, public: &str, publication: &Publication) -> Opt
     let mut told = [Some(public), publication.host.as_deref()].into_iter().filter_map(parse).filter(has_host);
     let is_own = told.any(|told| service.is_some() || port == default_port || told.port_u16() == Some(port))
         || service.is_some_and(|service| has_host(&service) || is_local(named.host()));
-    is_own.then(|| format!("https://{public}{target}"))?.try_into().ok()
+
+    // The conversion from a string would reject a target that is not ASCII.
+    is_own.then(|| format!("https://{public}{target}").into_bytes())?.try_into().ok()
 }
 
 fn is_local(host: &str) -> bool {
@@ -72,8 +74,13 @@ mod tests {
             service: Some("box.test:3000".to_owned()),
             ..Publication::new("web".to_owned(), None, Mode::Https)
         };
-        let replaced =
-            |start| public_url(&format!("{start}/ä//b?c").try_into().unwrap(), "a.test:8443", &publication);
+        let replaced = |start| {
+            public_url(
+                &format!("{start}/ä//b?c").into_bytes().try_into().unwrap(),
+                "a.test:8443",
+                &publication,
+            )
+        };
         for own in [
             "http://a.test",
             "http://a.test:8443",
