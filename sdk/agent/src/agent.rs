@@ -333,6 +333,10 @@ impl Agent {
             Input::Unheard { peer } => self.feed_path(now, peer, path::Input::Unheard),
             Input::Paused { peer } => self.feed_path(now, peer, path::Input::Paused),
             Input::ProbeSize { peer, is_doubted } => {
+                // After a NAT restart, checks via the relay succeed while the peer's data is lost.
+                if is_doubted {
+                    self.nat.refresh_if_older_than(now, now);
+                }
                 self.feed_path(now, peer, path::Input::ProbeSize { is_doubted });
             }
             Input::DataLost { peer, loss } => self.feed_path(now, peer, path::Input::DataLost(loss)),

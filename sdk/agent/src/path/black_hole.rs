@@ -31,6 +31,8 @@ const RECOVERY_INTERVAL: Duration = Duration::from_secs(10);
 const ROUTINE_INTERVAL: Duration = Duration::from_secs(120);
 /// How long QUIC may stay unanswered after a probe that has passed, besides two round trips.
 const SILENCE_MARGIN: Duration = Duration::from_millis(750);
+/// How long the peer may keep sending to this node's old address after its NAT mapping has changed.
+const PEER_FAILOVER_TIME: Duration = Duration::from_secs(5);
 /// How long UDP is avoided after the first loss of data. The time doubles with each loss.
 const MIN_HOLD_DOWN: Duration = Duration::from_secs(60);
 const MAX_HOLD_DOWN: Duration = Duration::from_secs(16 * 60);
@@ -42,6 +44,8 @@ pub(super) struct Detector {
     /// When the black holes may next be probed.
     recovery_at: Option<Instant>,
     hold_down: Duration,
+    /// When this node's NAT last changed its mapping.
+    pub(super) rebound_at: Option<Instant>,
     /// The state that the path's owner knows.
     reported: Option<BlackHole>,
     needs_stream: bool,
@@ -130,7 +134,7 @@ impl PathAgent {
         }
     }
 
-    /// Avoids UDP, unless an outage, congestion or a detour explains the loss.
+    /// Avoids UDP, unless an outage, congestion, a detour or a new NAT mapping explains the loss.
     pub(super) fn data_lost(&mut self, now: Instant, cx: &mut Context<'_>, loss: DataLoss) {
         let Some(pair) = self.path().map(|path| path.pair).filter(|pair| self.pairs.is_valid(*pair)) else {
             return;
@@ -142,6 +146,7 @@ impl PathAgent {
                 && test.has_passed
                 && test.dropped == 0
                 && now >= test.probed_at + wait
+                && self.detector.rebound_at.is_none_or(|at| test.probed_at >= at + PEER_FAILOVER_TIME)
         };
 
         // A relay drops packets if the stream to a peer is congested. Another stream would only add
