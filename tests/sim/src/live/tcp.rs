@@ -111,13 +111,13 @@ struct Flow {
 }
 
 impl Flow {
-    async fn carry(self, reader: DuplexStream, writer: DuplexStream) {
+    async fn carry(self, mut reader: DuplexStream, writer: DuplexStream) {
         let window =
             Semaphore::new(self.network.with_world(|world| world.window(&self.route, self.direction)));
         let (sender, in_flight) = mpsc::unbounded_channel();
 
         let sending = async {
-            self.send(reader, sender, &window).await;
+            self.send(&mut reader, sender, &window).await;
             std::future::pending::<()>().await;
         };
         tokio::select! {
@@ -125,12 +125,17 @@ impl Flow {
             () = self.receive(in_flight, writer, &window) => {}
             () = self.closed.cancelled(), if self.direction == Direction::ToNode => {}
         }
+
+        // If the NAT has forgotten the connection, no reset makes the server's writes fail.
+        if self.network.with_world(|world| world.sites[self.route.place.site].resets != self.route.resets) {
+            std::future::pending::<()>().await;
+        }
     }
 
     /// Sends segments, each with its time of arrival. An empty one ends the stream.
     async fn send(
         &self,
-        mut reader: DuplexStream,
+        reader: &mut DuplexStream,
         in_flight: mpsc::UnboundedSender<(Instant, Vec<u8>)>,
         window: &Semaphore,
     ) {

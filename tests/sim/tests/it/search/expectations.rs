@@ -125,15 +125,18 @@ impl Pair<'_> {
             || self.plan.loss_permille > 10
     }
 
+    /// Returns whether one of the nodes was stopped during `span`.
+    pub(super) fn has_restarted(&self, span: &Span) -> bool {
+        self.downtime
+            .iter()
+            .any(|down| span.start < down.end && down.start <= span.end && !down.start.is_zero())
+    }
+
     /// G2: returns whether a connection that was open during `span` may close at its end.
     pub(super) fn may_close(&self, span: &Span, reason: &CloseReason) -> bool {
-        let has_restarted = self
-            .downtime
-            .iter()
-            .any(|down| span.start < down.end && down.start <= span.end && !down.start.is_zero());
         let is_expelled =
             self.faults().any(|fault| self.expels(fault) && overlaps(&fault.span(), RETURN_TIME, span));
-        if has_restarted || is_expelled || !self.must_connect() {
+        if self.has_restarted(span) || is_expelled || !self.must_connect() {
             return true;
         }
 

@@ -196,7 +196,7 @@ impl Role {
             match protocol.connect_when_present(name(self.server)).await {
                 Ok(connection) => {
                     self.context.note(format_args!("connects to node {}", self.server));
-                    return Some(Link::new(self, connection));
+                    return Some(Link { requested_at: started_at, ..Link::new(self, connection) });
                 }
                 Err(error) if self.should_retry(started_at, &error) => sleep(RETRY_DELAY).await,
                 Err(_) => break,
@@ -230,6 +230,8 @@ struct Link {
     program: usize,
     connection: Connection,
     peer: NodeIndex,
+    /// When the client began to connect. The peer can stop before the call has returned.
+    requested_at: Duration,
     opened_at: Duration,
 }
 
@@ -240,6 +242,7 @@ impl Link {
             program: role.number,
             peer: index_of(connection.peer_name()),
             connection,
+            requested_at: role.context.stage.now(),
             opened_at: role.context.stage.now(),
         }
     }
@@ -260,6 +263,8 @@ impl Link {
             Some(CloseReason::OverBudget) => may_exceed_budget,
             // A fault may have swallowed the packet with that reason.
             Some(CloseReason::Reset) if may_exceed_budget && pair.is_disturbed(&span) => true,
+            // The peer cannot report why it closes a connection during the handshake.
+            Some(CloseReason::TimedOut) if pair.has_restarted(&(self.requested_at..span.end)) => true,
             Some(reason) => pair.may_close(&span, reason),
             None => pair.may_close(&span, &CloseReason::PeerLeft),
         };
