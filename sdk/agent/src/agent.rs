@@ -334,7 +334,7 @@ impl Agent {
             Input::Paused { peer } => self.feed_path(now, peer, path::Input::Paused),
             Input::ProbeSize { peer, is_doubted } => {
                 // After a NAT restart, checks via the relay succeed while the peer's data is lost.
-                if is_doubted {
+                if is_doubted && self.peers.get(&peer).is_some_and(|peer| peer.path.is_relayed()) {
                     self.nat.refresh_if_older_than(now, now);
                 }
                 self.feed_path(now, peer, path::Input::ProbeSize { is_doubted });

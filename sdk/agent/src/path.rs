@@ -396,10 +396,7 @@ impl PathAgent {
             }
             Input::Channel { pair, is_bound: true } => self.on_channel_bound(cx, pair),
             Input::Channel { pair, is_bound: false } => self.retain(cx, |other| other != pair),
-            Input::Rebound => {
-                self.detector.rebound_at = Some(now);
-                self.rebound(now, cx);
-            }
+            Input::Rebound => self.rebound(now, cx),
             Input::Revalidate => self.start_validation(now, cx, Cause::Other),
             Input::NewNetwork => {
                 self.tried_private.clear();
