@@ -25,8 +25,8 @@ pub(super) fn secrets(mut error: Error, command: &Command, argv: &[OsString]) ->
     } else if let Some(word) = flag
         && let Some(position) = argv.iter().position(|given| is_shown_as(given, &word))
     {
-        let before = argv[..position].iter().filter_map(|given| given.to_str());
-        let last_flag = before.filter(|given| given.starts_with("--")).last().unwrap_or_default();
+        let mut before = argv[..position].iter().filter_map(|given| given.to_str());
+        let last_flag = before.rfind(|given| given.starts_with("--")).unwrap_or_default();
         let is_secret = !is_flag(&word) && (may_be_secret(&word) || is_secret(command, last_flag));
         error.insert(ContextKind::InvalidArg, shown(&word, is_secret));
         if is_secret {
