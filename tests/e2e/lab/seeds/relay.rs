@@ -90,7 +90,9 @@ fn a_request_turns_the_relay_on_and_off_for_running_nodes() {
     std::thread::scope(|scope| {
         let mut without_udp = ping(&home, &office.host, "bob");
         scope.spawn(move || fails(&mut without_udp, "no relay is available"));
-        fails(&mut ping(&home, &tablet, "bob"), "no relay is available");
+
+        // The wording depends on whether the new node has already identified its NAT.
+        fails(&mut ping(&home, &tablet, "bob"), "no relay");
     });
 }
 
