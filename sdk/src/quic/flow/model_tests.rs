@@ -329,6 +329,41 @@ fn overcommitted_credit_does_not_exceed_the_budget() {
 }
 
 #[test]
+fn small_packets_of_many_connections_do_not_exceed_the_budget() {
+    const LEN: u64 = 1_000;
+    let limits = ReceiveLimits { per_peer: MIB, total: MIB };
+    let budget = Arc::new(Budget::new(limits, Arc::default()));
+    let now = clock::now();
+
+    // Each connection earns credit while the budget is empty, and then goes idle.
+    let connect = |number| {
+        let mut receiver = Receiver::new(now, STREAM_WINDOW);
+        receiver.open(budget.admit(NodeId::from_bytes([number; 32])).unwrap());
+        for _ in 0..3 {
+            receiver.on_packet([Frame::DataBlocked].into_iter());
+        }
+        for at in [now, now + Duration::from_secs(2)] {
+            receiver.request_review(RTT);
+            receiver.on_max_data(at, receiver.quinn_window());
+        }
+        (receiver, 0)
+    };
+    let mut connections: Vec<(Receiver, u64)> = (0..64).map(connect).collect();
+
+    for _ in 0..200 {
+        for (receiver, received) in &mut connections {
+            let frame = Frame::Data { id: 0, end: *received + LEN, is_final: false };
+            if receiver.on_packet([frame].into_iter()) {
+                *received += LEN;
+            }
+        }
+    }
+
+    let held: u64 = connections.iter().map(|(_, received)| received.saturating_sub(INITIAL_WINDOW)).sum();
+    assert!((MIB / 2..=MIB).contains(&held), "{held}");
+}
+
+#[test]
 fn a_stream_without_credit_for_its_first_byte_does_not_hang() {
     let mut hub = Hub::new(0, ReceiveLimits { per_peer: 8 * MIB, total: 8 * MIB });
     for _ in 0..20 {

@@ -68,8 +68,9 @@ pub(super) struct Receiver {
     peak: Option<(u64, Instant)>,
 
     review: Review,
-    /// The offsets at which the next review and the next update of the budget are due.
+    /// The offset at which the next review is due.
     next_review: u64,
+    /// The offset up to which the budget has been charged in advance.
     next_charge: u64,
     reviewed_at: Instant,
     granted_at: Instant,
@@ -224,7 +225,7 @@ impl Receiver {
         } else if !self.is_stuck() {
             self.count_reads(now, offered.saturating_sub(self.quinn_window));
             let room = self.charge();
-            if self.is_discarding && !self.must_discard(room, false) {
+            if self.is_discarding && !self.must_discard(room, 0, false) {
                 self.is_discarding = false;
                 self.is_resuming = true;
                 self.granted_at = now;
@@ -250,7 +251,9 @@ impl Receiver {
     }
 
     fn charge(&mut self) -> Room {
-        self.usage.unread = self.unread().saturating_sub(INITIAL_WINDOW) + self.datagram_backlog;
+        let admitted = self.received.max(self.next_charge) - self.read;
+
+        self.usage.unread = admitted.saturating_sub(INITIAL_WINDOW) + self.datagram_backlog;
         self.account.as_mut().map(|account| account.update(self.usage)).unwrap_or_default()
     }
 
@@ -297,27 +300,35 @@ impl Receiver {
         }
 
         let room = self.charge();
-        let is_discarded = self.must_discard(room, fills_gap);
+        let is_discarded = self.must_discard(room, cost, fills_gap);
         if is_discarded && !self.is_discarding {
             self.schedule(Duration::ZERO);
         }
         self.is_discarding = is_discarded;
         self.is_resuming = false;
-        self.next_charge = if is_discarded { 0 } else { self.received + MIN_STEP };
+
+        // Packets are admitted a step at a time. Without the advance, every connection could exceed
+        // the budget by that step.
+        let free_window = INITIAL_WINDOW.saturating_sub(self.unread());
+        let step = if cost <= free_window { free_window } else { MIN_STEP.max(cost) };
+        self.next_charge = if is_discarded { 0 } else { self.received + step };
+        self.charge();
         !is_discarded
     }
 
-    fn must_discard(&self, room: Room, fills_gap: bool) -> bool {
+    fn must_discard(&self, room: Room, cost: u64, fills_gap: bool) -> bool {
         let is_needed = fills_gap || self.unread() <= INITIAL_WINDOW + self.recent_reads;
         let free = if is_needed { room.total } else { room.for_readers };
 
-        self.account.is_some() && free == 0 && self.unread() > INITIAL_WINDOW
+        self.account.is_some() && free < MIN_STEP.max(cost) && self.unread() + cost > INITIAL_WINDOW
     }
 
     fn count_reads(&mut self, now: Instant, reported: u64) {
         let bytes = reported.saturating_sub(self.reported_read).min(self.unread());
         self.reported_read = self.reported_read.max(reported);
         self.read += bytes;
+        // A connection that has gone idle must not keep its advance.
+        self.next_charge = 0;
 
         let weight = self.period.div_duration_f64(self.period + (now - self.reviewed_at));
         self.recent_reads = ((self.recent_reads + bytes) as f64 * weight) as u64;
