@@ -16,6 +16,7 @@ use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, Config, DEFAULT_MAX_PEERS, Event, Limit, Output, Socket, StreamId};
 use crate::counters::Counters;
+use crate::health::Health;
 use crate::keepalive::Keepalive;
 use crate::route::Route;
 use crate::stun::TransactionId;
@@ -32,6 +33,7 @@ pub(crate) struct Env {
     /// Names this process to servers; made with the first hello.
     pub(crate) instance: Option<InstanceId>,
     pub(crate) keepalive: Keepalive,
+    pub(crate) health: Health,
     /// There is another NAT behind the first one, if that is known.
     pub(crate) double_nat: Option<bool>,
     /// The routers between the node and the internet.
@@ -110,6 +112,7 @@ impl Env {
             rng,
             instance: None,
             keepalive: Keepalive::default(),
+            health: Health::default(),
             double_nat: None,
             route: Route::default(),
             pass: None,

@@ -38,6 +38,7 @@
 //! * `relay` manages allocations on the server's relay, over UDP or over a stream. Relayed pairs
 //!   are checked along with direct ones, so `connect` completes on the first path that works. A
 //!   relayed path is later upgraded to a direct one if possible.
+//! * `health` tracks whether the node is overloaded, so that timeouts and repairs can allow for that.
 //! * `leases` manages the application's leases and tracks how long each is guaranteed to last.
 //! * `rooms` tracks the node's rooms and their members. This state survives a server outage.
 //! * `agent/rendezvous` handles introductions while the server is offline. During an outage,
@@ -65,8 +66,8 @@ mod backoff;
 mod control;
 mod counters;
 pub mod data_channel;
-mod delay;
 mod env;
+mod health;
 mod keepalive;
 mod leases;
 mod nat;

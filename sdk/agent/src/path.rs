@@ -326,6 +326,8 @@ pub(crate) struct PathAgent {
     is_held: bool,
     /// Whether the NAT behaviors in the latest introduction rule out a direct path.
     is_relay_only: bool,
+    /// Whether the latest introduction makes a direct path unlikely.
+    expects_relay: bool,
     /// Whether the peer's NAT uses address- and port-dependent filtering, according to the latest
     /// introduction.
     is_strict: bool,
@@ -355,6 +357,7 @@ impl PathAgent {
             upgrade_backoff: None,
             is_held: false,
             is_relay_only: false,
+            expects_relay: false,
             is_strict: false,
             is_cheap_to_punch: false,
             timers: SmallTimers::default(),
@@ -453,7 +456,7 @@ impl PathAgent {
                 Timer::Reuse => self.validate_reused(now, cx),
                 Timer::SizeTest => self.follow_probe(now, cx),
                 Timer::HoldDown => self.set_avoids_udp(cx, false),
-                Timer::Upgrade => self.request_upgrade(),
+                Timer::Upgrade => self.request_upgrade(now, cx),
                 Timer::RelayReport => self.review_relays(now, cx),
                 Timer::MissingRelay => self.seek_relays(now),
                 Timer::FailedRelays => self.retry_relays(),
@@ -600,7 +603,8 @@ impl PathAgent {
     /// Sends the consent checks that are due and handles pairs that have stopped responding.
     fn check_consent(&mut self, now: Instant, cx: &mut Context<'_>) {
         let mut selected_unanswered = 0;
-        while let Some((pair, unanswered)) = self.pairs.next_consent(now) {
+        while let Some((pair, unanswered)) = self.pairs.next_consent(now, cx.stream_lag, cx.is_repair_queued)
+        {
             let Some(ticket) = self.keys.proven() else { continue };
 
             // A check that pacing blocks counts as lost. Retries on the selected pair are exempt,
@@ -747,11 +751,16 @@ impl PathAgent {
     }
 
     /// Requests an introduction for an upgrade, if the path is still relayed.
-    fn request_upgrade(&mut self) {
-        if self.kind() == Some(PathKind::Relayed) {
-            self.push(Output::Introduce(Reason::Upgrade));
-        } else {
+    fn request_upgrade(&mut self, now: Instant, cx: &mut Context<'_>) {
+        // An attempt that will probably fail is not worth adding to a queue.
+        let is_too_costly = self.expects_relay && !self.pairs.response_lag().is_zero();
+
+        if self.kind() != Some(PathKind::Relayed) {
             self.upgrade_backoff = None;
+        } else if is_too_costly || self.pairs.is_udp_avoided() {
+            self.schedule_upgrade(now, cx);
+        } else {
+            self.push(Output::Introduce(Reason::Upgrade));
         }
     }
 }

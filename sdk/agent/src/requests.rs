@@ -5,7 +5,8 @@
 //! Requests survive the loss of the control connection and are resent after the node rejoins.
 //!
 //! Only a few requests are sent to the server at a time. The others wait in a queue, so that a
-//! burst neither exceeds the server's limits nor starts more attempts than the node can complete.
+//! burst neither exceeds the server's limits nor starts more attempts than the node can complete. The
+//! agent's own requests are further limited by the [budget for repairs](crate::health).
 
 use meetpoint_proto::name::{folded_name, means_node};
 use meetpoint_proto::wire::ClientMessage;
@@ -15,7 +16,7 @@ use web_time::{Duration, Instant};
 /// The maximum number of open requests, in addition to one for each of `max_peers`.
 const MAX_REQUESTS: usize = 1_024;
 /// The maximum number of requests in flight. Every server version accepts this many.
-const MAX_IN_FLIGHT: usize = 64;
+pub(crate) const MAX_IN_FLIGHT: usize = 64;
 /// How long an unfinished request counts as in flight. Its peer may be offline indefinitely.
 const FLIGHT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -38,6 +39,39 @@ pub(crate) enum Purpose {
     Roam(NodeId),
     /// The agent: the peer is reached by a relay only.
     Upgrade(NodeId),
+    /// The agent: the peer should move off an allocation that still works.
+    Handover(NodeId),
+}
+
+impl Purpose {
+    /// Returns the peer, unless the application has made the request.
+    pub(crate) const fn peer(self) -> Option<NodeId> {
+        match self {
+            Self::Application(_) => None,
+            Self::Repair(peer) | Self::Roam(peer) | Self::Upgrade(peer) | Self::Handover(peer) => Some(peer),
+        }
+    }
+
+    /// Returns whether the request only improves a path that works.
+    pub(crate) fn is_optional(self) -> bool {
+        self.priority() == Priority::Optional
+    }
+
+    const fn priority(self) -> Priority {
+        match self {
+            Self::Application(_) => Priority::Application,
+            Self::Repair(_) | Self::Roam(_) => Priority::Repair,
+            Self::Upgrade(_) | Self::Handover(_) => Priority::Optional,
+        }
+    }
+}
+
+/// The order in which queued requests are sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    Application,
+    Repair,
+    Optional,
 }
 
 /// One request.
@@ -67,15 +101,11 @@ impl Request {
         self.peer.parse().map_or_else(|_| Key::Name(folded_name(&self.peer)), Key::Node)
     }
 
-    fn is_background(&self) -> bool {
-        !matches!(self.purpose, Purpose::Application(_))
-    }
-
     fn is_urgent(&self) -> bool {
-        match self.purpose {
-            Purpose::Application(_) => !self.wait,
-            Purpose::Repair(_) | Purpose::Roam(_) => true,
-            Purpose::Upgrade(_) => false,
+        match self.purpose.priority() {
+            Priority::Application => !self.wait,
+            Priority::Repair => true,
+            Priority::Optional => false,
         }
     }
 
@@ -106,9 +136,8 @@ pub(crate) struct Requests {
     by_application: SortedMap<u32, u32>,
     index: SortedSet<(Key, u32)>,
     urgent: usize,
-    /// The requests that wait to be sent, each with whether it is the agent's own. The
-    /// application's requests come first.
-    queue: SortedSet<(bool, u32)>,
+    /// The requests that wait to be sent.
+    queue: SortedSet<(Priority, u32)>,
     /// When each request stops counting toward [`MAX_IN_FLIGHT`].
     in_flight: SortedMap<u32, Instant>,
     /// When a request last received its introduction.
@@ -161,14 +190,28 @@ impl Requests {
     pub(crate) fn enqueue(&mut self, number: u32) {
         let Some(request) = self.open.get_mut(&number) else { return };
         request.is_queued = true;
-        self.queue.insert((request.is_background(), number));
+        self.queue.insert((request.purpose.priority(), number));
         self.in_flight.remove(&number);
     }
 
     /// Returns the next queued request, if it may be sent now.
-    pub(crate) fn poll_message(&mut self, now: Instant) -> Option<ClientMessage> {
+    ///
+    /// The agent's own requests must fit into `budget`. Optional ones also wait for the `attempts`
+    /// that are in progress.
+    pub(crate) fn poll_message(
+        &mut self,
+        now: Instant,
+        budget: usize,
+        attempts: usize,
+    ) -> Option<ClientMessage> {
         self.in_flight.retain(|_, until| now < *until);
-        if self.in_flight.len() >= MAX_IN_FLIGHT {
+
+        let limit = match self.queue.first()?.0 {
+            Priority::Application => MAX_IN_FLIGHT,
+            Priority::Repair => budget,
+            Priority::Optional => budget.saturating_sub(attempts),
+        };
+        if self.in_flight.len() >= limit {
             return None;
         }
 
@@ -182,6 +225,11 @@ impl Requests {
     /// Returns the latest time at which the next queued request may be sent.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         if self.queue.is_empty() { None } else { self.in_flight.values().copied().min() }
+    }
+
+    pub(crate) fn has_queued_handovers(&self) -> bool {
+        let mut queued = self.queue.iter().filter_map(|(_, number)| self.open.get(number));
+        queued.any(|request| matches!(request.purpose, Purpose::Handover(_)))
     }
 
     /// Empties the queue after the loss of the server. The requests stay open.
@@ -214,7 +262,7 @@ impl Requests {
     pub(crate) fn take(&mut self, number: u32) -> Option<Request> {
         let request = self.open.remove(&number)?;
         self.urgent -= usize::from(request.is_urgent());
-        self.queue.remove(&(request.is_background(), number));
+        self.queue.remove(&(request.purpose.priority(), number));
         self.in_flight.remove(&number);
 
         self.index.remove(&(request.key(), number));
@@ -263,35 +311,31 @@ impl Requests {
         self.find(Key::Ticket(ticket), |_| true)
     }
 
-    /// The requests that a path to this peer fulfils. A relayed path does not fulfil an upgrade that still waits for its ticket.
+    /// Returns the requests that a path to this peer fulfills. A relayed path does not fulfill an
+    /// optional request that is still waiting for its ticket.
     pub(crate) fn for_peer(&self, node: &NodeId, name: &NodeName, is_direct: bool) -> Vec<u32> {
-        let is_open = |request: &Request| {
-            matches!(request.purpose, Purpose::Upgrade(_)) && request.ticket.is_none() && !is_direct
-        };
+        let is_open =
+            |request: &Request| request.purpose.is_optional() && request.ticket.is_none() && !is_direct;
         self.find_peer(node, name, |request| !is_open(request))
     }
 
     /// The numbers of the agent's own requests for this peer.
     pub(crate) fn of_agent(&self, peer: NodeId) -> Vec<u32> {
-        let own = [Purpose::Repair(peer), Purpose::Roam(peer), Purpose::Upgrade(peer)];
-        self.find(Key::Node(peer), |request| own.contains(&request.purpose))
+        self.find(Key::Node(peer), |request| request.purpose.peer() == Some(peer))
     }
 
-    pub(crate) fn unanswered_upgrade(&self, peer: NodeId) -> Option<u32> {
-        self.find(Key::Node(peer), |request| {
-            request.purpose == Purpose::Upgrade(peer) && request.ticket.is_none()
-        })
-        .pop()
+    pub(crate) fn unanswered_optional(&self, peer: NodeId) -> Option<u32> {
+        self.find(Key::Node(peer), |request| request.purpose.is_optional() && request.ticket.is_none()).pop()
     }
 
     /// Returns when a new introduction for an open path was requested, if it has not arrived yet.
     pub(crate) fn roaming_since(&self, peer: NodeId) -> Option<Instant> {
-        let request = self.get(self.of_roaming(peer).pop()?)?;
+        let request = self.get(self.of_purposes(peer, &[Purpose::Roam(peer)]).pop()?)?;
         request.ticket.is_none().then_some(request.since)
     }
 
-    pub(crate) fn of_roaming(&self, peer: NodeId) -> Vec<u32> {
-        self.find(Key::Node(peer), |request| request.purpose == Purpose::Roam(peer))
+    pub(crate) fn of_purposes(&self, peer: NodeId, purposes: &[Purpose]) -> Vec<u32> {
+        self.find(Key::Node(peer), |request| purposes.contains(&request.purpose))
     }
 
     /// Returns the matching requests that refer to a peer by its ID or name.

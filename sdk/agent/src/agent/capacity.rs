@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use meetpoint_proto::wire::{ClientMessage, Refusal};
 use meetpoint_proto::{Code, NodeId, SortedMap, SortedSet, TicketId};
-use web_time::{Duration, Instant};
+use web_time::Instant;
 
 use super::Agent;
 use crate::api::{Limit, Output};
@@ -20,13 +20,6 @@ const MAX_USED_TICKETS: usize = 4_096;
 /// The delay before retrying a request for which this node was too busy. It outlasts a starved
 /// ticket, which would otherwise keep the peer from guessing ports for the new one.
 const BUSY_RETRY_DELAY_MS: u64 = 2_000;
-/// A timer that is this late shows that the node is short of CPU time.
-const MAX_TIMER_LAG: Duration = Duration::from_millis(500);
-/// A timer that is this late shows that the process was frozen for so long that its peers may have
-/// given up their paths.
-const MIN_PAUSE: Duration = Duration::from_secs(4);
-/// A request that a responsive server has not handled after this time is waiting in a queue.
-const QUEUED_AFTER: Duration = Duration::from_secs(1);
 
 const OVERLOAD_HINT: &str = "the connection attempt timed out because this node is short of CPU time; give \
                              the process more CPU time, or connect to fewer peers concurrently";
@@ -39,8 +32,6 @@ pub(super) struct Tickets {
     used: SortedSet<TicketId>,
     /// The entries of `used`, oldest first.
     used_order: VecDeque<TicketId>,
-    /// When a timer last exceeded [`MAX_TIMER_LAG`].
-    overloaded_at: Option<Instant>,
 }
 
 impl Tickets {
@@ -63,9 +54,9 @@ impl Tickets {
         self.active.contains_key(ticket) || self.used.contains(ticket)
     }
 
-    /// Marks a ticket as finished, and returns whether the node was overloaded while it was active.
-    pub(super) fn finish(&mut self, ticket: &TicketId) -> bool {
-        let Some((_, started_at)) = self.active.remove(ticket) else { return false };
+    /// Marks a ticket as finished, and returns when it had started.
+    pub(super) fn finish(&mut self, ticket: &TicketId) -> Option<Instant> {
+        let (_, started_at) = self.active.remove(ticket)?;
 
         if self.used_order.len() >= MAX_USED_TICKETS
             && let Some(oldest) = self.used_order.pop_front()
@@ -75,7 +66,7 @@ impl Tickets {
         self.used.insert(*ticket);
         self.used_order.push_back(*ticket);
 
-        self.overloaded_at.is_some_and(|at| at > started_at)
+        Some(started_at)
     }
 }
 
@@ -143,12 +134,9 @@ impl Agent {
     }
 
     /// Returns whether a new introduction to an online peer is delayed because either node is busy.
-    pub(super) fn is_reintroduction_queued(&self, now: Instant, peer: NodeId) -> bool {
-        self.requests.roaming_since(peer).is_some_and(|since| {
-            now >= since + QUEUED_AFTER
-                && self.control.has_heard_since(since)
-                && self.peers.get(&peer).is_some_and(|peer| peer.is_present)
-        })
+    pub(super) fn is_reintroduction_queued(&self, peer: NodeId) -> bool {
+        self.requests.roaming_since(peer).is_some_and(|since| self.control.has_heard_since(since))
+            && self.peers.get(&peer).is_some_and(|peer| peer.is_present)
     }
 
     fn report_busy(&mut self) -> Refusal {
@@ -160,13 +148,8 @@ impl Agent {
     /// background tabs.
     pub(super) fn handle_timer_lag(&mut self, now: Instant) {
         let Some(due) = self.timers.next().filter(|_| !self.env.is_page) else { return };
-        let lag = now.saturating_duration_since(due);
-        if lag < MAX_TIMER_LAG {
-            return;
-        }
 
-        let is_known = self.tickets.overloaded_at.replace(now).is_some_and(|at| now < at + MIN_PAUSE);
-        if lag >= MIN_PAUSE && !is_known {
+        if self.env.health.record_timer(now, due) {
             self.feed_paths(now, || path::Input::Continued { since: due });
         }
     }

@@ -29,7 +29,6 @@ use crate::api::{Base, CandidatePair, Event, Output, PathKind, Socket};
 use crate::path::{
     self, Context, Input, Output as PathOutput, PathAgent, Plan, Reason, TicketKeys, TicketParams,
 };
-use crate::requests::Purpose;
 use crate::stun::{Datagram, Key};
 
 /// The delay before retrying a request that failed because the peer's certificate was expired or
@@ -311,12 +310,7 @@ impl Agent {
 
     /// Handles the expired timers of a peer's path.
     pub(super) fn run_path(&mut self, now: Instant, peer: NodeId) {
-        let is_overloaded = self.is_reintroduction_queued(now, peer);
-
-        self.with_path(now, peer, |path, cx| {
-            path.set_overloaded(is_overloaded);
-            path.handle_timeout(now, cx);
-        });
+        self.with_path(now, peer, |path, cx| path.handle_timeout(now, cx));
         self.close_sockets(now);
     }
 
@@ -324,6 +318,7 @@ impl Agent {
     fn with_path(&mut self, now: Instant, peer: NodeId, run: impl FnOnce(&mut PathAgent, &mut Context<'_>)) {
         self.budget.scale(self.peers.len());
         let has_choice = self.has_relay_choice();
+        let is_repair_queued = self.is_reintroduction_queued(peer);
         let Some(Peer { path, .. }) = self.peers.get_mut(&peer) else { return };
 
         let mut cx = Context {
@@ -334,6 +329,8 @@ impl Agent {
             network: &self.network,
             allocations: self.relays.allocations(),
             has_choice,
+            is_repair_queued,
+            stream_lag: self.env.health.stream_delay(now).lag(),
             concurrent_attempts: self.tickets.active_count().max(self.requests.in_flight_count()),
             is_awaited: self.stranded.contains(&peer) || self.repairs.contains_key(&peer),
             is_observed: [false, true].map(|ipv6| self.nat.is_observed(ipv6)),
@@ -458,12 +455,13 @@ impl Agent {
     /// Cleans up after a finished ticket: fails any requests still waiting on it and closes its
     /// unused sockets.
     fn on_ticket_ended(&mut self, now: Instant, ticket: TicketId, plan: Plan) {
-        let was_overloaded = self.tickets.finish(&ticket);
+        let started_at = self.tickets.finish(&ticket);
+        let was_overloaded = started_at.is_some_and(|at| self.env.health.has_lagged_since(at));
 
         for number in self.requests.of_ticket(ticket) {
             let request = self.requests.get(number);
-            if request.is_some_and(|request| matches!(request.purpose, Purpose::Upgrade(_))) {
-                // The path schedules its next upgrade attempt itself.
+            if request.is_some_and(|request| request.purpose.is_optional()) {
+                // The path or the relay schedules the next attempt itself.
                 self.requests.take(number);
             } else if was_overloaded {
                 self.retry_after_overload(now, number);

@@ -10,7 +10,7 @@ use meetpoint_proto::{Mapping, NodeId, SortedMap};
 use web_time::Instant;
 
 use super::{Agent, Peer};
-use crate::api::{Base, CandidatePair, Output, Socket, StreamId};
+use crate::api::{AllocationId, Base, CandidatePair, Output, Socket, StreamId};
 use crate::path::{self, PathAgent};
 use crate::relay::{self, Demand, RelayEvent, RelaySet, Relays, Use};
 use crate::requests::Purpose;
@@ -69,20 +69,25 @@ impl Agent {
                 }
                 RelayEvent::Refused => self.try_next_relay(now),
                 RelayEvent::Candidates => self.send_candidates(),
-                RelayEvent::Leave { id, all: false } => {
-                    let peers = self.peers_with_path(|path| path.depends_on(id));
-                    for peer in peers {
-                        self.request_reintroduction(now, peer);
-                    }
-                }
-                RelayEvent::Leave { id, all: true } => {
-                    // Collect the peers first, while their paths still use the allocation.
-                    let peers = self.peers_with_path(|path| path.uses(id));
-                    self.feed_paths(now, || path::Input::AllocationLost(id));
-                    for peer in peers {
-                        self.request_reintroduction(now, peer);
-                    }
-                }
+                RelayEvent::Leave { id, all } => self.leave_allocation(now, id, all),
+            }
+        }
+    }
+
+    /// Introduces the peers that use an allocation again, so that they move to its successor.
+    fn leave_allocation(&mut self, now: Instant, id: AllocationId, all: bool) {
+        // Collect the peers first, while their paths still use the allocation.
+        let peers = self.peers_with_path(|path| if all { path.uses(id) } else { path.depends_on(id) });
+        if all {
+            self.feed_paths(now, || path::Input::AllocationLost(id));
+        }
+
+        let is_urgent = self.relays.for_allocation(id).is_silent(id);
+        for peer in peers {
+            if is_urgent {
+                self.request_reintroduction(now, peer);
+            } else {
+                self.request_in_background(now, Purpose::Handover(peer));
             }
         }
     }
@@ -163,8 +168,13 @@ impl Agent {
         };
         let is_any = needs_stream || has_waiting_requests || paths.any(wants_this_relay);
 
-        let is_idle = self.is_idle();
-        Demand { is_any: is_any || (!relays.is_home() && !uses.is_empty()), is_idle, needs_stream, uses }
+        Demand {
+            is_any: is_any || (!relays.is_home() && !uses.is_empty()),
+            is_idle: self.is_idle(),
+            needs_stream,
+            has_queued_handovers: self.requests.has_queued_handovers(),
+            uses,
+        }
     }
 
     /// Runs `action` on each relay with its current demand, then drops unused relays.

@@ -11,7 +11,7 @@ use super::{Agent, Timer};
 use crate::api::{Limit, Output};
 use crate::backoff::Backoff;
 use crate::path;
-use crate::requests::Purpose;
+use crate::requests::{MAX_IN_FLIGHT, Purpose};
 
 /// How often the server may defer a request before the application is told.
 const MAX_DEFERRALS: u32 = 3;
@@ -99,7 +99,8 @@ impl Agent {
             self.requests.clear_queue();
         }
 
-        while let Some(message) = self.requests.poll_message(now) {
+        let budget = self.env.health.repair_budget(now, MAX_IN_FLIGHT);
+        while let Some(message) = self.requests.poll_message(now, budget, self.tickets.active_count()) {
             self.env.send(message);
             self.control.expect_response(now);
         }
@@ -145,7 +146,7 @@ impl Agent {
             }
             Purpose::Repair(peer) => self.schedule_repair(now, peer),
             // The path may still work. If it is lost, a repair follows.
-            Purpose::Roam(_) => {}
+            Purpose::Roam(_) | Purpose::Handover(_) => {}
             Purpose::Upgrade(peer) => self.feed_path(now, peer, path::Input::IntroductionFailed),
         }
     }
@@ -158,7 +159,7 @@ impl Agent {
         for number in self.requests.for_peer(&id, &peer.name, peer.is_direct()) {
             self.timers.set(Timer::Request(number), None);
             let Some(request) = self.requests.take(number) else { continue };
-            is_held |= request.purpose != Purpose::Roam(id);
+            is_held |= !matches!(request.purpose, Purpose::Roam(_) | Purpose::Handover(_));
             if request.awaits_introduction() {
                 open.push(number);
             }
@@ -213,25 +214,33 @@ impl Agent {
         }
     }
 
-    /// Cancels the request that [`Self::request_reintroduction`] has made.
+    /// Cancels the requests for a new introduction to a peer whose path is, or was, open.
     pub(super) fn cancel_reintroduction(&mut self, peer: NodeId) {
-        for number in self.requests.of_roaming(peer) {
+        for number in self.requests.of_purposes(peer, &[Purpose::Roam(peer), Purpose::Handover(peer)]) {
             self.drop_request(number);
         }
     }
 
     /// Asks for an introduction, unless one is asked for already.
     pub(super) fn request_reintroduction(&mut self, now: Instant, peer: NodeId) {
-        // An upgrade is not urgent, so it would keep waiting on a control connection that has stalled.
-        if let Some(number) = self.requests.unanswered_upgrade(peer) {
-            self.drop_request(number);
+        // An optional request would keep waiting in the queue, or on a control connection that has
+        // stalled.
+        if let Some(number) = self.requests.unanswered_optional(peer)
+            && self.drop_request(number) == Some(Purpose::Upgrade(peer))
+        {
             self.feed_path(now, peer, path::Input::IntroductionFailed);
         }
 
-        if !self.admit_request() || !self.requests.of_agent(peer).is_empty() {
-            return;
+        self.request_in_background(now, Purpose::Roam(peer));
+    }
+
+    /// Opens one of the agent's own requests, unless it already has one for that peer.
+    pub(super) fn request_in_background(&mut self, now: Instant, purpose: Purpose) {
+        let Some(peer) = purpose.peer() else { return };
+
+        if self.admit_request() && self.requests.of_agent(peer).is_empty() {
+            let number = self.requests.open(now, purpose, peer.to_string(), true);
+            self.send_request(now, number);
         }
-        let number = self.requests.open(now, Purpose::Roam(peer), peer.to_string(), true);
-        self.send_request(now, number);
     }
 }

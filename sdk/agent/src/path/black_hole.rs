@@ -18,9 +18,12 @@ use web_time::{Duration, Instant};
 use super::context::{Context, SentCheck};
 use super::{Output, PathAgent, Timer};
 use crate::api::{CandidatePair, DataLoss};
+use crate::health::response_timeout;
 
 /// The length of a probe: QUIC's least packet size (RFC 9000, section 14).
 pub(super) const PROBE_LEN: usize = 1200;
+/// A probe is as long as this many checks, so a congested path gets it that much less often.
+const PROBE_COST: u32 = 16;
 /// Dropped probes in a row that make a black hole. At 10 % loss each way, about one in a thousand tests ends so by chance.
 const MAX_DROPPED: u32 = 4;
 /// The time from a probe to its short check, beyond the round trip.
@@ -29,9 +32,8 @@ const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 const DOUBT_INTERVAL: Duration = Duration::from_secs(2);
 const RECOVERY_INTERVAL: Duration = Duration::from_secs(10);
 const ROUTINE_INTERVAL: Duration = Duration::from_secs(120);
-/// How long QUIC may stay unanswered after a probe that has passed, besides two round trips.
-const SILENCE_MARGIN: Duration = Duration::from_millis(750);
-/// How long the peer may keep sending to this node's old address after its NAT mapping has changed.
+/// How long the peer's data may still be lost after the path has recovered at this end, for example
+/// because the peer keeps sending to an old NAT mapping.
 const PEER_FAILOVER_TIME: Duration = Duration::from_secs(5);
 /// How long UDP is avoided after the first loss of data. The time doubles with each loss.
 const MIN_HOLD_DOWN: Duration = Duration::from_secs(60);
@@ -44,11 +46,21 @@ pub(super) struct Detector {
     /// When the black holes may next be probed.
     recovery_at: Option<Instant>,
     hold_down: Duration,
-    /// When this node's NAT last changed its mapping.
-    pub(super) rebound_at: Option<Instant>,
+    /// When an outage, congestion or a new NAT mapping last explained lost data.
+    disturbed_at: Option<Instant>,
     /// The state that the path's owner knows.
     reported: Option<BlackHole>,
     needs_stream: bool,
+}
+
+impl Detector {
+    pub(super) fn on_disturbance(&mut self, now: Instant) {
+        self.disturbed_at = Some(now);
+    }
+
+    fn is_settled(&self, at: Instant) -> bool {
+        self.disturbed_at.is_none_or(|disturbed_at| at >= disturbed_at + PEER_FAILOVER_TIME)
+    }
 }
 
 /// The newest test of the selected pair.
@@ -83,7 +95,19 @@ impl PathAgent {
             self.ask_for_relayed_pairs(now, cx);
         }
         let Some(pair) = self.pairs.selected().filter(|pair| !black_holes.contains(pair)) else { return };
-        let interval = if is_doubted { DOUBT_INTERVAL } else { ROUTINE_INTERVAL };
+        if self.pairs.is_silent(pair) {
+            // Short checks are lost too, so a probe would prove nothing.
+            return;
+        }
+
+        let interval = if !is_doubted {
+            ROUTINE_INTERVAL
+        } else if self.pairs.is_congested() {
+            self.detector.on_disturbance(now);
+            self.pairs.response_lag() * PROBE_COST
+        } else {
+            DOUBT_INTERVAL
+        };
         let is_due = |test: SizeTest| {
             test.pair != pair || (is_doubted && !test.is_doubted) || now >= test.probed_at + interval
         };
@@ -139,20 +163,20 @@ impl PathAgent {
         let Some(pair) = self.path().map(|path| path.pair).filter(|pair| self.pairs.is_valid(*pair)) else {
             return;
         };
-        let wait = 2 * self.pairs.smoothed_rtt().unwrap_or_default() + SILENCE_MARGIN;
+        let wait = response_timeout(self.pairs.smoothed_rtt().unwrap_or_default());
         let is_proof = |test: SizeTest| {
             test.pair == pair
                 && test.is_doubted
                 && test.has_passed
                 && test.dropped == 0
                 && now >= test.probed_at + wait
-                && self.detector.rebound_at.is_none_or(|at| test.probed_at >= at + PEER_FAILOVER_TIME)
+                && self.detector.is_settled(test.probed_at)
         };
 
-        // A relay drops packets if the stream to a peer is congested. Another stream would only add
-        // to that load.
-        let is_at_fault = (loss == DataLoss::Heavy && !self.pairs.is_relay_congested())
-            || (self.detector.test.is_some_and(is_proof) && !self.pairs.is_silent(pair));
+        // A stream would cross the same full queue, and setting it up would add to the load.
+        let is_at_fault = !self.pairs.is_congested()
+            && ((loss == DataLoss::Heavy && self.detector.is_settled(now))
+                || (self.detector.test.is_some_and(is_proof) && !self.pairs.is_silent(pair)));
         if is_at_fault && cx.allocations.can_relay() && !self.pairs.is_udp_avoided() {
             self.detector.hold_down = (2 * self.detector.hold_down).clamp(MIN_HOLD_DOWN, MAX_HOLD_DOWN);
             self.timers.set(Timer::HoldDown, Some(now + self.detector.hold_down));

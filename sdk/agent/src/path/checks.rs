@@ -261,9 +261,14 @@ impl PathAgent {
         }
 
         let is_new = !self.pairs.is_valid(pair);
-        if self.pairs.is_selected_but_unresponsive(pair) {
+        let has_recovered = self.pairs.is_selected_but_unresponsive(pair);
+        if has_recovered {
             self.push(Output::Recovered);
         }
+        if has_recovered || (!self.is_open() && self.may_revive()) {
+            self.detector.on_disturbance(now);
+        }
+
         let change = self.pairs.on_response(now, &confirmation, now.saturating_duration_since(since));
         if self.pairs.is_valid(pair) {
             self.keys.set_proven(sent.ticket);

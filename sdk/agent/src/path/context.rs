@@ -46,6 +46,10 @@ pub(crate) struct Context<'a> {
     pub(crate) concurrent_attempts: usize,
     /// Whether a connection is waiting for this path.
     pub(crate) is_awaited: bool,
+    /// Whether a new introduction for this path is delayed because either node is busy.
+    pub(crate) is_repair_queued: bool,
+    /// The [lag](crate::health::RecentDelay::lag) of this node's streams to relays.
+    pub(crate) stream_lag: Duration,
 }
 
 impl Context<'_> {

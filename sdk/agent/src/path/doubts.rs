@@ -42,12 +42,6 @@ impl Doubts {
 }
 
 impl PathAgent {
-    /// Extends the life of an unresponsive path. If all peers of a stalled hub gave up their paths,
-    /// it could not introduce them again before their connections time out.
-    pub(crate) fn set_overloaded(&mut self, is_overloaded: bool) {
-        self.pairs.is_overloaded = is_overloaded;
-    }
-
     /// Requests an introduction, unless recent ones have not helped. If the path is really broken,
     /// its consent expires and it is repaired regardless.
     pub(super) fn doubt(&mut self, now: Instant) {

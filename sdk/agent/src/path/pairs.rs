@@ -28,7 +28,7 @@ use web_time::{Duration, Instant};
 
 use super::detours::is_worth_switching;
 use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
-use crate::delay::{MAX_DELAY, RecentDelay};
+use crate::health::{MAX_DELAY, RecentDelay};
 use crate::small::SmallTimers;
 use crate::stun::Avoidance;
 use avoidance::Penalty;
@@ -40,14 +40,13 @@ pub(super) use standby::Via;
 const CONSENT_INTERVAL: Duration = Duration::from_secs(5);
 /// The interval between consent checks while a check is unanswered.
 const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// A longer round trip usually means that a link or a node is overloaded.
-const SLOW_RTT: Duration = Duration::from_millis(300);
 /// The number of consecutive unanswered checks after which a pair is dropped. Reaching this limit
 /// usually takes five seconds. With 25% loss in each direction, a false positive occurs once every
 /// few hours.
 const MAX_UNANSWERED: u32 = 10;
-/// How long the selected pair may be unresponsive while one of the nodes is overloaded. With the
-/// regular interval, this is the limit of RFC 7675.
+/// How long the selected pair may be unresponsive while its repair is queued. If all peers of a
+/// stalled hub gave up their paths, it could not introduce them again before their connections time
+/// out. With the regular interval, this is the limit of RFC 7675.
 const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(25);
 /// The number of consecutive unanswered checks after which another pair is selected if possible.
 /// Reaching this limit usually takes two seconds, and the unresponsive pair continues to be
@@ -196,8 +195,6 @@ pub(super) struct Pairs {
     consent: SmallTimers<CandidatePair>,
     /// How long the selected pair has recently taken to respond.
     delay: RecentDelay,
-    /// Whether either node is probably overloaded, so that unanswered checks prove little.
-    pub(super) is_overloaded: bool,
 }
 
 impl Pairs {
@@ -205,10 +202,11 @@ impl Pairs {
         Self { has_lower_id, ..Self::default() }
     }
 
-    /// Returns the state for a lost path, which can still tell relayed pairs from direct ones.
+    /// Returns the state for a lost path, which can still tell relayed pairs from direct ones, and
+    /// a queue from distance.
     pub(super) fn into_lost(self) -> Self {
-        let Self { has_lower_id, relays, direct_at_relay_ip, .. } = self;
-        Self { has_lower_id, relays, direct_at_relay_ip, ..Self::default() }
+        let Self { has_lower_id, relays, direct_at_relay_ip, delay, .. } = self;
+        Self { has_lower_id, relays, direct_at_relay_ip, delay, ..Self::default() }
     }
 
     /// Frees the spare capacity that hole punching has left behind.
@@ -238,16 +236,14 @@ impl Pairs {
         self.reported
     }
 
-    /// Returns how long responses have recently taken if the path is slow, and zero otherwise.
-    /// Repeating a check any sooner would add to the queue that delays it.
+    /// Returns the [lag](RecentDelay::lag) of the selected pair.
     pub(super) fn response_lag(&self) -> Duration {
-        let delay = self.delay.get();
-        if self.selected.is_some() && delay > SLOW_RTT { delay } else { Duration::ZERO }
+        if self.selected.is_some() { self.delay.lag() } else { Duration::ZERO }
     }
 
-    /// Returns whether the path is relayed, and is slow because of a queue.
-    pub(super) fn is_relay_congested(&self) -> bool {
-        self.kind() == Some(PathKind::Relayed) && self.delay.get() > SLOW_RTT && self.delay.is_queued()
+    /// Returns whether the path is slow because of a queue.
+    pub(super) fn is_congested(&self) -> bool {
+        self.delay.is_congested()
     }
 
     /// Returns the smoothed RTT of the selected pair.
@@ -590,15 +586,21 @@ impl Pairs {
     /// unanswered checks including the new one.
     ///
     /// Pairs that are redundant or have been unresponsive for too long are dropped instead.
-    pub(super) fn next_consent(&mut self, now: Instant) -> Option<(CandidatePair, u32)> {
-        let interval = CONSENT_RETRY_INTERVAL.max(self.delay.get());
-
+    pub(super) fn next_consent(
+        &mut self,
+        now: Instant,
+        stream_lag: Duration,
+        is_repair_queued: bool,
+    ) -> Option<(CandidatePair, u32)> {
         while let Some(pair) = self.consent.pop_due(now) {
             let is_redundant = self.is_redundant(now, pair);
             let Some(valid) = self.valid.get_mut(&pair) else { continue };
 
+            let lag = if valid.is_stream { stream_lag } else { Duration::ZERO };
+            let interval = CONSENT_RETRY_INTERVAL.max(self.delay.peak()).max(lag);
+
             let extensions = (valid.unanswered + 1).saturating_sub(MAX_UNANSWERED);
-            let may_extend = self.is_overloaded
+            let may_extend = is_repair_queued
                 && self.selected == Some(pair)
                 && interval * MAX_UNANSWERED + MAX_DELAY * extensions <= OVERLOAD_TIMEOUT;
 

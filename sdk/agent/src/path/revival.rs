@@ -76,6 +76,7 @@ impl PathAgent {
         self.pairs = finished.pairs.into_lost();
         self.last_pairs = finished.last_pairs;
         self.is_relay_only = finished.is_relay_only;
+        self.expects_relay = finished.expects_relay;
         self.is_cheap_to_punch = finished.is_cheap_to_punch;
         self.timers.set(Timer::Revival, Some(now + CHECK_INTERVAL));
     }

@@ -45,6 +45,7 @@ struct Node {
     selected: Option<Path>,
     introductions: usize,
     losses: usize,
+    is_repair_queued: bool,
     channel: data_channel::End,
 }
 
@@ -81,6 +82,7 @@ impl Node {
             selected: None,
             introductions: 0,
             losses: 0,
+            is_repair_queued: false,
             channel: data_channel::End::default(),
         }
     }
@@ -129,6 +131,8 @@ impl Node {
             has_choice: false,
             concurrent_attempts: 1,
             is_awaited: false,
+            is_repair_queued: self.is_repair_queued,
+            stream_lag: Duration::ZERO,
             is_observed: [true, false],
         };
         act(&mut self.path, &mut cx);
@@ -365,6 +369,50 @@ fn an_outage_is_no_black_hole() {
     assert_eq!(world.nodes[0].path.black_hole(), None);
 }
 
+/// Reports that QUIC is silent although a probe passes, and returns whether the path avoids UDP.
+fn blames_udp_for_silence(world: &mut World) -> bool {
+    world.tell(0, Input::ProbeSize { is_doubted: true });
+    world.run_for(Duration::from_secs(2));
+    world.tell(0, Input::DataLost(DataLoss::Silence));
+
+    world.nodes[0].path.black_hole().is_some()
+}
+
+#[test]
+fn udp_is_not_blamed_while_the_peer_may_still_be_recovering() {
+    let mut world = World::new([Nat::PortRestricted; 2], true);
+    world.introduce();
+    world.run_for(Duration::from_secs(12));
+
+    world.is_cut = true;
+    world.tell(0, Input::Unheard);
+    world.run_for(Duration::from_secs(1));
+    world.is_cut = false;
+    world.run_for(Duration::from_secs(1));
+    assert!(!blames_udp_for_silence(&mut world));
+
+    world.run_for(Duration::from_secs(3));
+    assert!(blames_udp_for_silence(&mut world));
+}
+
+#[test]
+fn udp_is_not_blamed_for_loss_behind_a_queue() {
+    for (queue, is_blamed) in [(Duration::ZERO, true), (Duration::from_millis(400), false)] {
+        let mut world = World::new([Nat::PortRestricted; 2], true);
+        world.introduce();
+        world.run_for(Duration::from_secs(12));
+
+        world.tell(0, Input::Unheard);
+        for packet in &mut world.packets {
+            packet.at += queue;
+        }
+        world.run_for(Duration::from_secs(1));
+        world.tell(0, Input::DataLost(DataLoss::Heavy));
+
+        assert_eq!(world.nodes[0].path.black_hole().is_some(), is_blamed, "{queue:?}");
+    }
+}
+
 /// Two cones open for each other in one trip, so the second check is answered after two more.
 #[test]
 fn a_direct_path_takes_two_round_trips() {
@@ -412,7 +460,7 @@ fn an_overloaded_peer_is_given_up_later() {
     world.run_for(Duration::from_secs(12));
 
     world.is_cut = true;
-    world.nodes[0].path.set_overloaded(true);
+    world.nodes[0].is_repair_queued = true;
     world.tell(0, Input::Busy);
     world.run_for(Duration::from_secs(20));
     assert_eq!(world.nodes[0].losses, 0);

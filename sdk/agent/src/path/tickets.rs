@@ -72,6 +72,7 @@ impl PathAgent {
         }
 
         self.is_relay_only = punch.is_relay_only;
+        self.expects_relay = punch.expects_relay;
         self.is_cheap_to_punch = punch.plan == Plan::Checks && !punch.expects_relay;
         self.is_strict =
             introduced.peer.and_then(|nat| nat.filtering) == Some(Filtering::AddressAndPortDependent);
@@ -146,7 +147,9 @@ impl PathAgent {
     /// if it has finished.
     pub(super) fn run_ticket(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
         let Some(punch) = self.tickets.get_mut(&ticket) else { return };
-        punch.min_interval = self.pairs.response_lag();
+        // Hole punching depends on its timing, so a slow stream only delays attempts that need it.
+        let stream_lag = if punch.expects_relay { cx.stream_lag } else { Duration::ZERO };
+        punch.min_interval = self.pairs.response_lag().max(stream_lag);
         if punch.is_finished(now) {
             return self.end_ticket(now, cx, ticket);
         }

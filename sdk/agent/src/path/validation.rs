@@ -84,7 +84,7 @@ impl PathAgent {
     /// This node's NAT has given it another mapping: the peer does not reach it where it was, and its own packets come from
     /// where no strict NAT of the peer lets them in.
     pub(super) fn rebound(&mut self, now: Instant, cx: &mut Context<'_>) {
-        self.detector.rebound_at = Some(now);
+        self.detector.on_disturbance(now);
         self.start_validation(now, cx, Cause::Moved);
         if !self.is_kept_by_relay(cx) {
             self.push(Output::Introduce(Reason::Roam));

@@ -28,7 +28,6 @@ use meetpoint_proto::{SortedMap, Timers};
 use web_time::{Duration, Instant};
 
 use crate::api::{AllocationId, Socket, StreamId};
-use crate::delay::RecentDelay;
 use crate::env::Env;
 use crate::stun::{Credential, TransactionId, TurnRequest};
 use numbers::Numbers;
@@ -152,8 +151,6 @@ pub(crate) struct Client {
     relayed: [Option<SocketAddr>; 2],
     /// Whether the client has already tried to delete a stale allocation. It only tries once.
     has_cleared: bool,
-    /// Whether the allocation failed because the server did not respond.
-    pub(crate) is_unanswered: bool,
     is_silent: bool,
     /// When the server last responded.
     last_response: Option<Instant>,
@@ -161,8 +158,6 @@ pub(crate) struct Client {
     last_progress: Option<Instant>,
     /// The shortest round-trip time measured so far.
     round_trip: Option<Duration>,
-    /// How long peers have recently taken to respond through a stream.
-    pub(super) delay: RecentDelay,
     /// The error code that closed the allocation, or [`TIMED_OUT`].
     last_error: Option<u16>,
     /// The mobility ticket (RFC 8016).
@@ -199,12 +194,10 @@ impl Client {
             phase: Phase::Allocating,
             relayed: [None; 2],
             has_cleared: false,
-            is_unanswered: false,
             is_silent: false,
             last_response: None,
             last_progress: None,
             round_trip: None,
-            delay: RecentDelay::default(),
             last_error: None,
             ticket: None,
             previous_stream: None,
@@ -453,8 +446,6 @@ impl Client {
 
         let max_attempts = if is_stream { 1 } else { MAX_SENDS };
         if transaction.attempts >= max_attempts {
-            self.is_unanswered =
-                !matches!(transaction.request, TurnRequest::Permit(_) | TurnRequest::Bind { .. });
             self.handle_error(env, now, id, TIMED_OUT);
             return;
         }

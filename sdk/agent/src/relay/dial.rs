@@ -68,17 +68,24 @@ pub(super) struct Dial {
     opening: Vec<Opening>,
     untried: VecDeque<Route>,
     next_at: Option<Instant>,
+    /// When the latest race began.
+    started_at: Option<Instant>,
 }
 
 impl Dial {
     /// Starts a race over all routes to the relay. Streams of an earlier race remain part of it.
     pub(super) fn start(&mut self, now: Instant, env: &mut Env, server: &Server, prefers_http: bool) {
+        self.started_at = Some(now);
         self.untried = if env.is_page || server.is_member_relay() {
             route_through_server(env, server).into_iter().collect()
         } else {
             routes(server, prefers_http)
         };
         self.open_next(now, env);
+    }
+
+    pub(super) const fn started_at(&self) -> Option<Instant> {
+        self.started_at
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -120,7 +127,10 @@ impl Dial {
     }
 
     pub(super) fn cancel(&mut self, env: &mut Env) {
-        for Opening { stream, .. } in std::mem::take(self).opening {
+        self.untried.clear();
+        self.next_at = None;
+
+        for Opening { stream, .. } in std::mem::take(&mut self.opening) {
             env.push(Output::CloseStream { stream });
         }
     }

@@ -19,79 +19,60 @@ use std::net::IpAddr;
 use web_time::{Duration, Instant};
 
 use super::client::Client;
-use super::{Context, RelayEvent, Relays, Udp};
+use super::streams::TurnPort;
+use super::{RelayEvent, Relays, Retry, Udp};
 use crate::api::AllocationId;
 use crate::env::Env;
+use crate::health::response_timeout;
 
 /// How long the node hurries after it last needed the relay. This covers a reboot.
 const HURRY_TIME: Duration = Duration::from_secs(120);
-/// How long a relay may take to respond, in addition to two round trips. A request over UDP is
-/// sent three times within it.
-const RESPONSE_MARGIN: Duration = Duration::from_millis(750);
 /// The time between two races of streams, in addition to four round trips. Every transport has
 /// started by then.
 const REDIAL_MARGIN: Duration = Duration::from_secs(2);
-/// Retry delay after the relay could not be reached.
-const HURRIED_RETRY_DELAY: Duration = Duration::from_secs(1);
-
-/// The state of the recovery at one relay.
-#[derive(Debug, Default)]
-pub(super) struct Recovery {
-    hurry_until: Option<Instant>,
-    /// When the last attempt failed, unless the relay rejected it.
-    failed_at: Option<Instant>,
-    dialled_at: Option<Instant>,
-    /// The relay has been unreachable or has lost an allocation since the last one was granted.
-    pub(super) is_interrupted: bool,
-    /// UDP counts as blocked unless the STUN server responds by then.
-    pub(super) udp_until: Option<Instant>,
-    /// Whether the node is already opening trial connections to the relay's host.
-    is_host_probed: bool,
-}
-
-impl Recovery {
-    pub(super) fn hurry(&mut self, now: Instant) {
-        self.hurry_until = Some(now + HURRY_TIME);
-    }
-
-    pub(super) fn dialled(&mut self, now: Instant) {
-        self.dialled_at = Some(now);
-    }
-
-    /// The time of the next attempt. `delay` applies if the relay has rejected the last one, or if
-    /// the node is not in a hurry.
-    pub(super) fn retry_at(&mut self, now: Instant, delay: Duration, is_rejected: bool) -> Instant {
-        self.failed_at = (!is_rejected).then_some(now);
-        self.is_interrupted = true;
-        let is_shortened = !is_rejected && self.hurry_until.is_some();
-        now + if is_shortened { delay.min(HURRIED_RETRY_DELAY) } else { delay }
-    }
-}
 
 impl Relays {
     /// Checks that the allocations work, because an application needs one now.
     pub(crate) fn verify(&mut self, now: Instant, env: &mut Env) {
-        self.recovery.hurry(now);
-        if let Some(failed_at) = self.recovery.failed_at {
-            self.next_retry = self.next_retry.map(|at| at.min(failed_at + HURRIED_RETRY_DELAY));
-        }
-
+        self.hurry(now);
+        self.retry.hurry();
         self.watch_clients(now, env);
+    }
+
+    pub(super) fn hurry(&mut self, now: Instant) {
+        self.hurry_until = Some(now + HURRY_TIME);
+    }
+
+    /// Schedules the next attempt to allocate, normally after `delay`.
+    pub(super) fn schedule_retry(&mut self, now: Instant, delay: Duration, is_rejected: bool) {
+        let until = now + delay;
+        self.retry = if is_rejected {
+            Retry::AfterRejection { until }
+        } else {
+            Retry::AfterSilence { failed_at: now, until }
+        };
+        self.is_interrupted = true;
+
+        if self.hurry_until.is_some() {
+            self.retry.hurry();
+        }
     }
 
     /// Sets a short deadline for each client's next response, if the node is in a hurry.
     pub(super) fn watch_clients(&mut self, now: Instant, env: &mut Env) {
-        if self.recovery.hurry_until.is_none() {
+        if self.hurry_until.is_none() {
             return;
         }
 
         let control_trip = self.control_trip();
+        let stream_delay = env.health.stream_delay(now).peak();
         for client in self.clients.values_mut() {
-            let trip = client.round_trip().unwrap_or(control_trip).max(client.delay.get());
+            let delay = if client.is_stream() { stream_delay } else { Duration::ZERO };
+            let trip = client.round_trip().unwrap_or(control_trip).max(delay);
 
             // The STUN server's silence has already taken as long to detect.
             let is_blocked = self.udp == Udp::Blocked && client.is_granted() && !client.is_stream();
-            let timeout = if is_blocked { Duration::ZERO } else { RESPONSE_MARGIN + 2 * trip };
+            let timeout = if is_blocked { Duration::ZERO } else { response_timeout(trip) };
             client.verify(env, now, timeout);
         }
     }
@@ -101,70 +82,53 @@ impl Relays {
         let Some(client) = self.clients.get_mut(&id).filter(|client| client.is_stream()) else { return };
 
         let was_silent = client.is_silent();
-        client.delay.record(rtt);
+        env.health.record_stream_response(now, rtt);
         client.record_progress(now);
         if was_silent {
             self.process_client_events(now, env);
         }
     }
 
-    /// A path has gone silent, and the STUN server is being asked. Streams are opened if it does
-    /// not respond.
-    pub(crate) fn suspect_udp(&mut self, now: Instant) {
-        if self.server.is_some() && self.udp == Udp::Works {
-            self.recovery.hurry(now);
-            let until = now + RESPONSE_MARGIN + 2 * self.control_trip();
-            self.recovery.udp_until.get_or_insert(until);
-        }
-    }
-
     /// The server has listed its relays again, so a relay that rejected this node while it was
     /// shutting down may be back.
     pub(crate) fn retry_if_hurried(&mut self, now: Instant) {
-        if self.recovery.hurry_until.is_some() {
-            self.next_retry = self.next_retry.map(|at| at.min(now));
+        if self.hurry_until.is_some() {
+            self.retry.cut_short(now);
         }
     }
 
     /// Sets the server to which the node is repeatedly opening trial connections, if any. They
     /// reveal the end of an outage, so a relay on the same host is not redialed meanwhile.
     pub(crate) fn set_probed_host(&mut self, host: Option<IpAddr>) {
-        self.recovery.is_host_probed = host.zip(self.server()).is_some_and(|(host, relay)| relay.is_at(host));
+        self.is_host_probed = host.zip(self.server()).is_some_and(|(host, relay)| relay.is_at(host));
     }
 
-    fn control_trip(&self) -> Duration {
+    pub(super) fn control_trip(&self) -> Duration {
         self.server.as_ref().and_then(|server| server.round_trip).unwrap_or_default()
     }
 
-    pub(super) fn recovery_timeout(&self) -> Option<Instant> {
-        self.redial_at().into_iter().chain(self.recovery.udp_until).min()
-    }
-
-    fn redial_at(&self) -> Option<Instant> {
+    pub(super) fn redial_at(&self) -> Option<Instant> {
         let is_usable = |client: &Client| self.is_lasting_stream(client) && !self.is_outdated(client);
         let is_waiting = self.dial.is_running() && !self.clients.values().any(is_usable);
 
-        let is_due = self.recovery.hurry_until.is_some() && is_waiting && !self.recovery.is_host_probed;
-        let dialled_at = self.recovery.dialled_at.filter(|_| is_due)?;
-        Some(dialled_at + REDIAL_MARGIN + 4 * self.control_trip())
+        let is_due =
+            self.server.is_some() && self.hurry_until.is_some() && is_waiting && !self.is_host_probed;
+        let started_at = self.dial.started_at().filter(|_| is_due)?;
+        Some(started_at + REDIAL_MARGIN + 4 * self.control_trip())
     }
 
-    /// Handles expired timers. The hurry ends as soon as the node is idle.
-    pub(super) fn run_recovery(&mut self, now: Instant, cx: &mut Context<'_>, is_idle: bool) {
-        self.recovery.hurry_until.take_if(|until| is_idle || *until <= now);
-
-        if self.recovery.udp_until.take_if(|until| *until <= now).is_some() && !is_idle {
-            self.mark_udp_blocked(now, cx);
-            self.verify(now, cx.env);
+    /// Starts another race of streams if the previous one is overdue.
+    pub(super) fn redial_if_due(&mut self, now: Instant, env: &mut Env) {
+        if self.redial_at().is_none_or(|at| now < at) {
+            return;
         }
 
-        if self.redial_at().is_some_and(|at| at <= now) {
-            self.is_port_suspect = false;
-            self.recovery.is_interrupted = true;
-            self.open_streams(now, cx.env);
-            if self.udp == Udp::Blocked || self.clients.values().any(Client::is_silent) {
-                self.events.push_back(RelayEvent::Unreachable);
-            }
+        self.turn_port = TurnPort::Trusted;
+        self.is_interrupted = true;
+        self.open_streams(now, env);
+
+        if self.udp == Udp::Blocked || self.clients.values().any(Client::is_silent) {
+            self.events.push_back(RelayEvent::Unreachable);
         }
     }
 
@@ -173,7 +137,7 @@ impl Relays {
         if self.clients.get(&id).is_some_and(|client| !client.is_stream()) {
             self.udp = Udp::Blocked;
         }
-        self.next_retry = Some(now);
+        self.retry = Retry::AfterSilence { failed_at: now, until: now };
     }
 
     /// Stops replacing a silent allocation that has responded, unless it is too late for that.

@@ -17,6 +17,9 @@
 //!    it too.
 //! 4. The old allocation is released. Until then, the node still accepts data through it.
 //!
+//! While the old allocation works, these introductions are not urgent. They share the
+//! [budget for repairs](crate::health), so a hub moves its peers a few at a time.
+//!
 //! A replacement may use TCP or TLS only because the old allocation still held the UDP socket. The
 //! same procedure later moves it back to UDP.
 
@@ -24,7 +27,7 @@ use meetpoint_proto::SortedMap;
 use web_time::{Duration, Instant};
 
 use super::client::Client;
-use super::{Context, RelayEvent, Relays, Udp};
+use super::{Context, RelayEvent, Relays};
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
 
@@ -50,6 +53,8 @@ pub(crate) struct Demand {
     pub(crate) is_idle: bool,
     /// A path needs an allocation over a stream, because UDP drops its data.
     pub(crate) needs_stream: bool,
+    /// Some peers have yet to be introduced because of a replacement.
+    pub(crate) has_queued_handovers: bool,
     /// The allocations that paths use.
     pub(crate) uses: SortedMap<AllocationId, Use>,
 }
@@ -61,6 +66,35 @@ pub(crate) enum Use {
     Replaceable,
     /// For some path no other pair could take its place.
     Needed,
+}
+
+/// The progress of moving the paths off outgoing allocations.
+#[derive(Debug, Default)]
+pub(super) struct Replacement {
+    /// When to take the next step.
+    step_at: Option<Instant>,
+    /// When the peers were last introduced to the newest allocation.
+    introduced_at: Option<Instant>,
+    /// The allocations that the paths have left, and when each stops accepting packets.
+    draining: SortedMap<AllocationId, Instant>,
+}
+
+impl Replacement {
+    pub(super) const fn deadline(&self) -> Option<Instant> {
+        self.step_at
+    }
+
+    pub(super) fn step_now(&mut self, now: Instant) {
+        self.step_at = Some(now);
+    }
+
+    pub(super) fn is_draining(&self, id: AllocationId) -> bool {
+        self.draining.contains_key(&id)
+    }
+
+    pub(super) fn on_granted(&mut self) {
+        self.introduced_at = None;
+    }
 }
 
 impl Relays {
@@ -89,7 +123,7 @@ impl Relays {
 
     /// Whether the allocation is on a stream, although the main socket could carry it.
     fn is_substitute(&self, client: &Client) -> bool {
-        client.is_stream() && self.udp == Udp::Works && !self.prefers_stream()
+        client.is_stream() && self.udp.is_usable() && !self.prefers_stream()
     }
 
     /// The allocations that are to be replaced.
@@ -106,7 +140,7 @@ impl Relays {
 
         let alive = self.clients.values().filter(|client| !client.is_ending());
         let outgoing = alive.filter(|client| {
-            self.retiring.contains_key(&client.id)
+            self.replacement.is_draining(client.id)
                 || self.is_outdated(client)
                 || (client.is_granted() && client.is_silent())
                 || (client.is_stream() && is_outranked(client))
@@ -122,39 +156,44 @@ impl Relays {
         let stays = |client: &Client| client.is_granted() && !outgoing.contains(&client.id);
         let has_other = self.clients.values().any(stays);
         for id in outgoing {
-            if self.is_left(now, id, demand.uses.get(&id).copied(), has_other) {
+            if self.is_left(now, id, demand, has_other) {
                 self.end(now, cx.env, id);
             }
         }
         let could_be_better = !self.is_socket_taken()
             && self.clients.values().any(|client| client.is_granted() && self.is_substitute(client));
         let is_needed = demand.is_any || self.expects_relaying(cx.network);
-        if is_needed && self.may_try(now) && could_be_better {
+        if is_needed && self.retry.is_allowed(now) && could_be_better {
             self.allocate(now, cx);
         } else if is_needed && !self.has_allocation() {
             self.ensure_allocation(now, cx);
         }
         let is_over = self.outgoing().is_empty() && !could_be_better;
         let look = if has_other && !is_over { POLL_INTERVAL } else { FAILED_POLL_INTERVAL };
-        self.replace_at = (!is_over || self.keeps_stream).then(|| now + look);
+        self.replacement.step_at = (!is_over || self.keeps_stream).then(|| now + look);
     }
 
     /// Returns `true` if no path needs the allocation any more. Otherwise moves the paths off it.
-    fn is_left(&mut self, now: Instant, id: AllocationId, used: Option<Use>, has_other: bool) -> bool {
-        if let Some(&until) = self.retiring.get(&id) {
-            return until <= now;
+    fn is_left(&mut self, now: Instant, id: AllocationId, demand: &Demand, has_other: bool) -> bool {
+        if let Some(until) = self.replacement.draining.get_mut(&id) {
+            if demand.has_queued_handovers {
+                *until = now + DRAIN_TIMEOUT;
+            }
+            return *until <= now;
         }
+
+        let used = demand.uses.get(&id).copied();
         let Some(used) = used.filter(|_| has_other) else { return used.is_none() };
-        let asked = self.reintroduced_at;
+        let asked = self.replacement.introduced_at;
         match used {
             Use::Replaceable if asked.is_some_and(|at| now < at + VALIDATION_TIME) => {}
             Use::Replaceable => {
-                self.retiring.insert(id, now + DRAIN_TIMEOUT);
+                self.replacement.draining.insert(id, now + DRAIN_TIMEOUT);
                 self.update_allocations();
                 self.events.push_back(RelayEvent::Leave { id, all: true });
             }
             Use::Needed if asked.is_none_or(|at| now >= at + REINTRODUCE_INTERVAL) => {
-                self.reintroduced_at = Some(now);
+                self.replacement.introduced_at = Some(now);
                 self.events.push_back(RelayEvent::Leave { id, all: false });
             }
             Use::Needed => {}
@@ -166,7 +205,7 @@ impl Relays {
         if let Some(client) = self.clients.get_mut(&id) {
             client.end(env, now);
         }
-        self.retiring.remove(&id);
+        self.replacement.draining.remove(&id);
         self.report_lost(id);
         self.process_client_events(now, env);
         self.events.push_back(RelayEvent::Candidates);

@@ -22,13 +22,33 @@ const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Retry delay after no stream could be opened.
 const STREAM_RETRY_DELAY: Duration = Duration::from_secs(15);
 
+/// Whether streams to the relay's TURN ports carry TURN. Some firewalls accept every connection, and
+/// only forward HTTPS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum TurnPort {
+    #[default]
+    Trusted,
+    /// A stream has opened. It is abandoned for the HTTP port unless the relay responds by `until`.
+    OnTrial { until: Instant },
+    /// The last stream has opened, but the relay has not responded on it.
+    Suspect,
+}
+
+impl TurnPort {
+    pub(super) const fn deadline(self) -> Option<Instant> {
+        match self {
+            Self::OnTrial { until } => Some(until),
+            Self::Trusted | Self::Suspect => None,
+        }
+    }
+}
+
 impl Relays {
     pub(super) fn open_streams(&mut self, now: Instant, env: &mut Env) {
-        self.recovery.dialled(now);
         if let Some(server) = &self.server
             && !env.is_over_relay_quota
         {
-            self.dial.start(now, env, server, self.is_port_suspect);
+            self.dial.start(now, env, server, self.turn_port != TurnPort::Trusted);
         }
     }
 
@@ -37,7 +57,7 @@ impl Relays {
         self.keeps_stream = is_needed;
         let has_one =
             self.dial.is_running() || self.clients.values().any(|client| self.is_lasting_stream(client));
-        if is_needed && !has_one && self.may_try(now) && self.clients.len() < MAX_ALLOCATIONS {
+        if is_needed && !has_one && self.retry.is_allowed(now) && self.clients.len() < MAX_ALLOCATIONS {
             self.open_streams(now, env);
             self.review_at = Some(now + UNUSED_LIFETIME);
         }
@@ -47,13 +67,12 @@ impl Relays {
         self.clients.get(&id).is_some_and(Client::is_stream)
     }
 
-    pub(super) fn is_lasting_stream(&self, client: &Client) -> bool {
-        client.is_stream() && client.is_alive() && !self.retiring.contains_key(&client.id)
+    pub(crate) fn is_silent(&self, id: AllocationId) -> bool {
+        self.clients.get(&id).is_some_and(Client::is_silent)
     }
 
-    pub(crate) fn blocked_udp_port(&self) -> Option<u16> {
-        let server = self.server.as_ref().filter(|_| self.udp == Udp::Blocked)?;
-        Some(server.stun.first()?.primary.port())
+    pub(super) fn is_lasting_stream(&self, client: &Client) -> bool {
+        client.is_stream() && client.is_alive() && !self.replacement.is_draining(client.id)
     }
 
     /// Advances the race of transports, and abandons a port that does not respond.
@@ -64,7 +83,8 @@ impl Relays {
             self.note_dial_failure(now);
         }
 
-        if self.suspect_until.take_if(|at| *at <= now).is_some() && self.is_port_suspect {
+        if self.turn_port.deadline().is_some_and(|until| until <= now) {
+            self.turn_port = TurnPort::Suspect;
             self.leave_suspect_port(now, env);
         }
     }
@@ -72,7 +92,7 @@ impl Relays {
     /// Schedules a retry if all transports have failed.
     fn note_dial_failure(&mut self, now: Instant) {
         if !self.has_allocation() {
-            self.next_retry = Some(self.recovery.retry_at(now, STREAM_RETRY_DELAY, false));
+            self.schedule_retry(now, STREAM_RETRY_DELAY, false);
             self.events.extend((self.udp == Udp::Blocked).then_some(RelayEvent::Unreachable));
         }
     }
@@ -93,24 +113,15 @@ impl Relays {
         self.process_client_events(now, env);
     }
 
-    /// Counts UDP as blocked if an allocation over it has ended in silence, as when a firewall or a VPN is switched on.
-    pub(super) fn fall_back_from_udp(&mut self, id: AllocationId) -> bool {
-        let is_silent = self
-            .clients
-            .get(&id)
-            .is_some_and(|client| client.is_unanswered && client.access().socket == Socket::Main);
-        if is_silent {
-            self.udp = Udp::Blocked;
-        }
-        is_silent
-    }
-
     /// A peer asks for this node, and the server can't tell where it is. If that is because UDP has not answered,
     /// a stream is opened as well, as on the side that asks.
     pub(crate) fn wanted(&mut self, now: Instant, env: &mut Env) {
         self.mark_needed();
         self.verify(now, env);
-        if matches!(self.udp, Udp::Waiting { .. } | Udp::Blocked) && self.may_try(now) && !self.has_stream() {
+        if matches!(self.udp, Udp::Waiting { .. } | Udp::Blocked)
+            && self.retry.is_allowed(now)
+            && !self.has_stream()
+        {
             self.open_streams(now, env);
             self.review_at = Some(now + UNUSED_LIFETIME);
         }
@@ -133,8 +144,11 @@ impl Relays {
         let Some(Server { access, has_http_port, .. }) = &self.server else {
             return env.push(Output::CloseStream { stream });
         };
-        self.is_port_suspect = !route.is_http();
-        self.suspect_until = has_http_port.then_some(now + FIRST_ANSWER_TIMEOUT);
+        self.turn_port = match (route.is_http(), has_http_port) {
+            (true, _) => TurnPort::Trusted,
+            (false, true) => TurnPort::OnTrial { until: now + FIRST_ANSWER_TIMEOUT },
+            (false, false) => TurnPort::Suspect,
+        };
 
         let (username, password) = (access.username.clone(), access.password.clone());
         // Only a challenge lets a stalled allocation move to this stream.
@@ -172,7 +186,10 @@ impl Relays {
             && let Some(stalled) = self.clients.get_mut(&stalled)
         {
             stalled.take_over_stream(env, now, &new, response);
-            self.is_port_suspect = false;
+            self.turn_port = TurnPort::Trusted;
+
+            // An allocation from an earlier session still needs a successor.
+            self.replacement.step_now(now);
             return true;
         }
         false
@@ -183,7 +200,7 @@ impl Relays {
         let is_stalled = |client: &&Client| {
             client.needs_new_stream()
                 && client.access().relay == relay
-                && !self.retiring.contains_key(&client.id)
+                && !self.replacement.is_draining(client.id)
         };
         self.clients.values().find(is_stalled).map(|client| client.id)
     }

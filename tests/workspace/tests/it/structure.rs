@@ -132,7 +132,7 @@ const CRATES: [(&str, &[&str]); 10] = [
         &[
             "data_channel",
             "api counters keepalive small stun synthetic",
-            "backoff delay network requests route trust",
+            "backoff health network requests route trust",
             "env",
             "testing",
             "control leases nat path rooms",

@@ -70,7 +70,7 @@ fn a_slow_peer_is_not_mistaken_for_an_unreachable_one() {
 
     let mut checks = Vec::new();
     while let Some(now) = pairs.deadline() {
-        pairs.next_consent(now);
+        pairs.next_consent(now, Duration::ZERO, false);
         checks.push(now - start);
     }
 
@@ -96,7 +96,7 @@ fn dies_within(is_busy: bool, most: Duration) {
     let mut now = start;
     while pairs.is_valid(pair(1)) {
         now = pairs.deadline().unwrap();
-        while let Some((due, _)) = pairs.next_consent(now) {
+        while let Some((due, _)) = pairs.next_consent(now, Duration::ZERO, false) {
             if due == pair(2) {
                 pairs.on_response(now, &answer(2, 25), MS);
             }
@@ -107,7 +107,7 @@ fn dies_within(is_busy: bool, most: Duration) {
     assert_eq!(pairs.selected, Some(pair(2)));
     while pairs.is_valid(pair(2)) {
         now = pairs.deadline().unwrap();
-        while pairs.next_consent(now).is_some() {}
+        while pairs.next_consent(now, Duration::ZERO, false).is_some() {}
     }
     assert_eq!(pairs.select(), Change::Lost);
     assert!(pairs.selected().is_none());
@@ -138,7 +138,7 @@ fn idle_nodes_keep_the_same_one_of_two_relayed_pairs() {
                 pairs.mark_busy(now);
             }
             now = pairs.deadline().unwrap();
-            while let Some((due, _)) = pairs.next_consent(now) {
+            while let Some((due, _)) = pairs.next_consent(now, Duration::ZERO, false) {
                 pairs.on_response(now, &by(due, 40), MS);
             }
         }
@@ -201,7 +201,7 @@ fn relay_takes_over_while_the_direct_pair_is_silent() {
     let (mut now, mut first) = (start, None);
     while pairs.kind() == Some(PathKind::Direct) {
         now = pairs.deadline().unwrap();
-        while let Some((due, _)) = pairs.next_consent(now) {
+        while let Some((due, _)) = pairs.next_consent(now, Duration::ZERO, false) {
             if due == pair(2) {
                 first.get_or_insert(now);
             } else {
@@ -223,7 +223,7 @@ fn relayed_pairs_end_when_a_direct_one_has_lasted() {
     pairs.on_response(start, &by(pair(2), 20), MS);
     while pairs.uses_any_allocation() {
         let now = pairs.deadline().unwrap();
-        while let Some((due, _)) = pairs.next_consent(now) {
+        while let Some((due, _)) = pairs.next_consent(now, Duration::ZERO, false) {
             pairs.on_response(now, &by(due, 30), MS);
         }
         assert!(now <= start + RELAY_STANDBY_TIME + KEEPALIVE, "it has been kept for too long");
@@ -257,7 +257,7 @@ fn silent_pair_makes_room_for_one_that_answers() {
     let mut now = start;
     while has(&pairs, 2) && !has(&pairs, 6) {
         now = pairs.deadline().unwrap();
-        while let Some((pair, _)) = pairs.next_consent(now) {
+        while let Some((pair, _)) = pairs.next_consent(now, Duration::ZERO, false) {
             if pair != answer(2, 20).pair {
                 pairs.on_response(now, &CheckResponse { pair, ..answer(1, 20) }, MS);
             }
@@ -275,9 +275,9 @@ fn unanswered_data_triggers_a_check_at_once() {
     let (mut pairs, start) = (pairs(), start_of_time());
     pairs.on_response(start, &answer(1, 20), MS);
     let now = start + Duration::from_secs(1);
-    assert!(pairs.next_consent(now).is_none());
+    assert!(pairs.next_consent(now, Duration::ZERO, false).is_none());
     pairs.check_selected_if_responsive(now);
-    assert_eq!(pairs.next_consent(now), Some((pair(1), 1)));
+    assert_eq!(pairs.next_consent(now, Duration::ZERO, false), Some((pair(1), 1)));
     pairs.check_selected_if_responsive(now);
-    assert!(pairs.next_consent(now).is_none(), "it has half a second to answer");
+    assert!(pairs.next_consent(now, Duration::ZERO, false).is_none(), "it has half a second to answer");
 }

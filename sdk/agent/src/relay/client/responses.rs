@@ -262,6 +262,11 @@ impl Client {
         }
     }
 
+    /// Returns whether the allocation has failed because the relay did not respond.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        self.last_error == Some(TIMED_OUT)
+    }
+
     /// Returns whether the relay responded with an error, as opposed to being unreachable.
     pub(crate) fn is_rejected(&self) -> bool {
         self.last_error.is_some_and(|code| code != TIMED_OUT)

@@ -141,16 +141,41 @@ fn relayed_paths_revive_without_introductions() {
     assert_eq!(world.nodes[0].paths.len(), pairs.len());
 }
 
-#[test]
-fn a_hub_keeps_a_congested_stream_while_its_peers_respond() {
-    let mut world = hub(RESTRICTED, &[0], DEVICES);
+/// Lets a queue of 1.5 s build up on the hub's stream.
+fn congest(world: &mut World) {
     for tenths in 1..=15 {
         world.congest_streams(0, Duration::from_millis(100) * tenths);
         for device in 2..world.nodes.len() {
             world.input(0, Input::Busy { peer: world.nodes[device].id });
         }
-        pause_ms(&mut world, 1_000);
+        pause_ms(world, 1_000);
     }
+}
+
+#[test]
+fn a_congested_hub_that_has_rejoined_moves_its_peers_a_few_at_a_time() {
+    let mut world = hub(RESTRICTED, &[0], DEVICES);
+    congest(&mut world);
+    let pairs = device_pairs(&world);
+    let tickets = |world: &World| world.nodes[0].agent.counters().tickets;
+    let before = tickets(&world);
+
+    world.cut_control(0);
+    assert!(world.run_until(world.now() + Duration::from_secs(30), has_replaced_allocation));
+    world.congest_streams(0, Duration::from_millis(1_500));
+    pause_ms(&mut world, 1_500);
+    assert!(tickets(&world) - before < u64::from(DEVICES) / 2, "{}", tickets(&world) - before);
+
+    world.congest_streams(0, Duration::ZERO);
+    pause_ms(&mut world, 60_000);
+    assert!(device_pairs(&world).iter().zip(&pairs).all(|(new, old)| new.is_some() && new != old));
+    assert_eq!(world.nodes[0].agent.counters().paths_lost, 0);
+}
+
+#[test]
+fn a_hub_keeps_a_congested_stream_while_its_peers_respond() {
+    let mut world = hub(RESTRICTED, &[0], DEVICES);
+    congest(&mut world);
 
     verify_allocation(&mut world, REQUEST);
     pause_ms(&mut world, 10_000);
