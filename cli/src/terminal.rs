@@ -6,7 +6,9 @@ mod system;
 
 use terminal_size::{Height, Width, terminal_size_of};
 
-pub(crate) use system::{NoEchoGuard, ask, can_ask, close_stdout, has_escape_codes, is_stderr_ready};
+pub(crate) use system::{
+    NoEchoGuard, ask, can_ask, close_stdout, has_escape_codes, is_stderr_ready, try_write_stdout,
+};
 
 /// Rows and columns of the terminal at stdout; `None` if there is none, or it reports no size.
 pub(crate) fn size() -> Option<(usize, usize)> {

@@ -3,11 +3,14 @@
 use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _};
 use std::os::fd::AsFd;
+use std::sync::LazyLock;
 use std::time::Duration;
 
+use nix::libc::PIPE_BUF;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::termios::{FlushArg, tcflush};
-use nix::unistd::{dup2_stdout, getpgrp, tcgetpgrp};
+use nix::unistd::{dup2_stdout, getpgrp, tcgetpgrp, write};
+use rustix::fs::{FileType, fstat};
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
 /// Standard input shows only line feeds until this is dropped.
@@ -68,6 +71,23 @@ pub(crate) fn is_stderr_ready(timeout: Duration) -> bool {
 fn is_ready(stream: &impl AsFd, wanted: PollFlags, timeout: Duration) -> io::Result<bool> {
     let timeout = PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX);
     Ok(poll(&mut [PollFd::new(stream.as_fd(), wanted)], timeout)? > 0)
+}
+
+/// Writes to stdout, bypassing its buffer, if that will not block. Returns `None` otherwise.
+///
+/// The descriptor cannot be made non-blocking, because other processes may share it.
+pub(crate) fn try_write_stdout(bytes: &[u8]) -> Option<io::Result<usize>> {
+    // Files and terminals can block although they report that they are ready.
+    static IS_PIPE: LazyLock<bool> = LazyLock::new(|| {
+        let kind = fstat(io::stdout()).map(|stat| FileType::from_raw_mode(stat.st_mode));
+        matches!(kind, Ok(FileType::Fifo | FileType::Socket))
+    });
+    if !*IS_PIPE || bytes.len() > PIPE_BUF {
+        return None;
+    }
+
+    let stdout = io::stdout();
+    is_ready(&stdout, PollFlags::POLLOUT, Duration::ZERO).ok()?.then(|| Ok(write(&stdout, bytes)?))
 }
 
 /// Lets the reader of stdout see its end.

@@ -77,6 +77,11 @@ pub(crate) fn is_stderr_ready(_timeout: Duration) -> bool {
     true
 }
 
+/// Returns `None`, because there is no way to tell whether a write to stdout would block.
+pub(crate) const fn try_write_stdout(_bytes: &[u8]) -> Option<io::Result<usize>> {
+    None
+}
+
 /// Lets the reader of stdout see its end.
 pub(crate) fn close_stdout() -> io::Result<()> {
     let nowhere = File::options().write(true).open("NUL")?;

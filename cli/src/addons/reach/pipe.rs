@@ -1,6 +1,7 @@
 //! `meetpoint pipe`: connects standard input and output to an offer, for `ssh -o ProxyCommand`.
 
 use std::io::{self, IsTerminal as _};
+use std::panic::resume_unwind;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -16,6 +17,11 @@ use crate::terminal;
 
 /// Runs until both directions have ended. In a terminal, input ends when the offer's output does.
 pub(crate) async fn pipe(args: PipeArgs) -> Result<(), Failure> {
+    // Waking the runtime's main future costs a system call for each packet, unlike waking a task.
+    tokio::spawn(run(args)).await.unwrap_or_else(|error| resume_unwind(error.into_panic()))
+}
+
+async fn run(args: PipeArgs) -> Result<(), Failure> {
     // `ssh` sends SIGHUP when it exits, and closes the pipes. The signal itself is ignored, so that the last bytes of ssh still arrive, and
     // the other machine learns of the end.
     let mut stop = Stop::with_terminal()?;
@@ -62,7 +68,13 @@ impl Output for StandardOutput {}
 
 impl AsyncWrite for StandardOutput {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, bytes)
+        ready!(Pin::new(&mut self.0).poll_flush(cx))?;
+
+        // Tokio writes on another thread. On a slow line, that costs two wake-ups for each packet.
+        match terminal::try_write_stdout(bytes) {
+            Some(written) => Poll::Ready(written),
+            None => Pin::new(&mut self.0).poll_write(cx, bytes),
+        }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
