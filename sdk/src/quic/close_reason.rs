@@ -94,7 +94,7 @@ pub enum CloseReason {
     ProtocolViolation,
     /// Unread data used up one side's [receive budget](crate::Builder::receive_budget), and the
     /// connection could not continue.
-    #[error("{OVER_BUDGET}")]
+    #[error("{OVER_BUDGET}; to serve peers in turn, do not accept their streams in advance")]
     OverBudget,
     /// This node [verifies its peers](crate::Builder::trust_issuer), and the peer's pass (JWT) has
     /// expired.
