@@ -186,7 +186,8 @@ impl PathAgent {
             // If this check is rate-limited or lost, the peer's next check triggers another one.
             let _ = self.send_check(now, cx, ticket, pair);
             if !is_data_channel {
-                self.validate_after_peer_check(now, cx, pair);
+                // If the peer has moved, any of its addresses may be dead, including relayed ones.
+                self.validate_all(now, cx);
             }
         } else if is_direct && !is_selected && self.black_hole().is_none() {
             // The peer may have moved back to a previous address. Checks on relayed pairs do not

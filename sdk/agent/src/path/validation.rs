@@ -72,8 +72,6 @@ pub(super) enum Cause {
     Moved,
     /// The peer was introduced anew; that ticket checks all its named addresses.
     Introduced,
-    /// The peer's keyed check came on this pair, which was not valid.
-    Heard(CandidatePair),
     /// The application waits for a new connection.
     Reused,
     /// Any other cause.
@@ -141,16 +139,6 @@ impl PathAgent {
         self.start_validation(now, cx, Cause::Other);
     }
 
-    /// The peer is heard from elsewhere.
-    pub(super) fn validate_after_peer_check(
-        &mut self,
-        now: Instant,
-        cx: &mut Context<'_>,
-        pair: CandidatePair,
-    ) {
-        self.start_validation(now, cx, Cause::Heard(pair));
-    }
-
     /// Validates the pairs for a new connection. If that is too early it is postponed and not dropped, because the peer may have been killed
     /// just after its last answer.
     pub(super) fn validate_reused(&mut self, now: Instant, cx: &mut Context<'_>) {
@@ -168,12 +156,8 @@ impl PathAgent {
             return;
         }
         let Some(ticket) = self.keys.proven() else { return };
-        let mut silent: SortedSet<CandidatePair> = self.pairs.valid().collect();
+        let silent: SortedSet<CandidatePair> = self.pairs.valid().collect();
         let is_busy = self.pairs.is_busy(now);
-        if let (Cause::Heard(heard), false) = (cause, is_busy) {
-            // If the peer has moved, these are dead; pairs from another base are unaffected, and no data waits for them.
-            silent.retain(|pair| pair.base == heard.base && *pair != heard);
-        }
         if silent.is_empty() {
             return;
         }
@@ -255,7 +239,7 @@ impl PathAgent {
         match cause {
             Cause::Moved => !is_direct || !self.is_strict || self.pairs.is_busy(now),
             Cause::Introduced => !is_direct,
-            Cause::Heard(_) | Cause::Reused | Cause::Other => true,
+            Cause::Reused | Cause::Other => true,
         }
     }
 
