@@ -154,7 +154,12 @@ enum State {
         is_confirmed: bool,
     },
     /// The node has sent `hello` and is waiting for `challenge` or `welcome`.
-    Handshake { deadline: Instant, handshake: Box<Handshake> },
+    Handshake {
+        deadline: Instant,
+        /// When to check whether a new connection is faster, because this one may have failed.
+        race_at: Option<Instant>,
+        handshake: Box<Handshake>,
+    },
     /// The node has joined and has an active session.
     Member(Presence),
     /// The node is waiting before its next attempt.
@@ -189,6 +194,9 @@ pub(crate) struct Control {
     pinned_key: Option<PublicKey>,
     /// Whether the node has joined at least once.
     was_member: bool,
+    /// Whether a stalled handshake may be restarted. This is allowed once after each session,
+    /// because the server may merely be busy.
+    may_restart_handshake: bool,
     /// Whether the node has ever satisfied the admission rules of an effectively PUBLIC cluster.
     has_passed_public: bool,
     /// Whether the node has rejoined an upgraded cluster. The server then grants no probation.
@@ -228,6 +236,7 @@ impl Control {
             backoff,
             pinned_key,
             was_member: false,
+            may_restart_handshake: false,
             has_passed_public: false,
             may_have_missed_upgrade: false,
             failing_since: None,
@@ -278,7 +287,10 @@ impl Control {
     fn next_state_timeout(&self) -> Option<Instant> {
         match &self.state {
             State::Opening { deadline, race_at, .. } => [*race_at, *deadline].into_iter().flatten().min(),
-            State::Handshake { deadline, .. } | State::Leaving { deadline } => Some(*deadline),
+            State::Handshake { deadline, race_at, .. } => {
+                Some(race_at.filter(|_| self.urgency == Urgency::Urgent).unwrap_or(*deadline))
+            }
+            State::Leaving { deadline } => Some(*deadline),
             State::Member(presence) => {
                 let next = presence.lost_at().min(presence.next_ping(self.urgency));
                 let renewal =
@@ -411,7 +423,11 @@ impl Control {
             self.early.take().unwrap_or_else(|| Box::new(Handshake::new(env, now, local, resume)));
 
         handshake.start(env, now, addr::unmap(server).ip());
-        self.state = State::Handshake { deadline: now + HANDSHAKE_TIMEOUT, handshake };
+        self.state = State::Handshake {
+            deadline: now + HANDSHAKE_TIMEOUT,
+            race_at: self.may_restart_handshake.then_some(now + CONNECTION_ATTEMPT_DELAY),
+            handshake,
+        };
     }
 
     /// Handles a connection that has closed or failed to open.
@@ -483,6 +499,11 @@ impl Control {
                 if *deadline <= now =>
             {
                 return self.handle_disconnect(env, now, None);
+            }
+            // The application is waiting, and a NAT may have forgotten the new connection.
+            State::Handshake { race_at, .. } if is_urgent && race_at.is_some_and(|at| at <= now) => {
+                *race_at = None;
+                env.push(Output::TryServer { server: self.servers.current() });
             }
             // The server has been silent for too long.
             State::Member(presence) if presence.lost_at() <= now => {
@@ -621,6 +642,7 @@ impl Control {
             && membership.kind == ClusterNetwork::Dynamic
             && membership.effective == EffectiveNetwork::Public;
         self.was_member = true;
+        self.may_restart_handshake = true;
         self.is_moving = false;
         self.pinned_key = Some(membership.cluster_key);
         self.servers.welcomed(is_visitor, token);

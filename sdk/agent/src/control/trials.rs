@@ -4,6 +4,7 @@
 //! The node opens trial connections in these situations:
 //!
 //! * The node is disconnected. It joins the first server that accepts a connection.
+//! * The handshake of a node that is rejoining has stalled while the application is waiting.
 //! * The node is looking for its *home* server (the one that holds the cluster key) while connected
 //!   to a different one.
 //! * The current server has no Raft leader. The node looks for a server that has one, since that is
@@ -56,6 +57,12 @@ impl Control {
             }
             State::Opening { .. } | State::Waiting { .. } => {
                 if has_opened && self.servers.prefer(now, server) {
+                    self.open_confirmed(env, now, server);
+                }
+            }
+            State::Handshake { race_at: None, .. } if is_current && self.may_restart_handshake => {
+                if has_opened {
+                    self.may_restart_handshake = false;
                     self.open_confirmed(env, now, server);
                 }
             }
