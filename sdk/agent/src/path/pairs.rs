@@ -110,6 +110,8 @@ struct ValidPair {
     reflexive_addr: Option<SocketAddr>,
     /// The number of consent checks sent since the last response.
     unanswered: u32,
+    /// Whether one of the peer's checks has arrived while those were unanswered.
+    is_heard: bool,
     /// When this pair became slightly faster than the selected one, if it still is.
     faster_since: Option<Instant>,
     /// Whether the pair can carry data. A pair through an allocation needs a TURN channel first.
@@ -408,6 +410,7 @@ impl Pairs {
             rtt_samples: 0,
             reflexive_addr: None,
             unanswered: 0,
+            is_heard: false,
             faster_since: None,
             is_ready: false,
             is_stream: response.is_stream,
@@ -428,6 +431,7 @@ impl Pairs {
         valid.is_ready |= response.is_ready;
         valid.record_rtt(response.rtt);
         valid.unanswered = 0;
+        valid.is_heard = false;
     }
 
     /// Returns the jittered delay between a response and the next consent check.
@@ -501,10 +505,12 @@ impl Pairs {
     /// The peer's check and the response refresh both NAT mappings, so whichever node checks first
     /// keeps the pair alive for both.
     pub(super) fn on_peer_check(&mut self, now: Instant, pair: CandidatePair, keepalive: Duration) {
-        let Some(valid) = self.valid.get(&pair) else { return };
+        let Some(valid) = self.valid.get_mut(&pair) else { return };
+        valid.is_heard = valid.unanswered > 0;
 
-        let is_on_former_relay = valid.kind == PathKind::Relayed && self.has_left(valid.via);
-        if valid.unanswered == 0 && !is_on_former_relay && !self.is_busy(now) {
+        let ValidPair { kind, via, is_heard, .. } = *valid;
+        let is_on_former_relay = kind == PathKind::Relayed && self.has_left(via);
+        if !is_heard && !is_on_former_relay && !self.is_busy(now) {
             self.consent.set(pair, Some(now + keepalive));
         }
     }
@@ -745,6 +751,12 @@ impl Pairs {
     /// nothing new.
     pub(super) fn is_silent(&self, pair: CandidatePair) -> bool {
         self.valid.get(&pair).is_some_and(|valid| valid.unanswered >= MAPPING_CHECK_THRESHOLD)
+    }
+
+    /// Returns whether the peer's checks still arrive on the selected pair, although this node's
+    /// checks are unanswered.
+    pub(super) fn is_selected_heard(&self) -> bool {
+        self.selected.and_then(|pair| self.valid.get(&pair)).is_some_and(|valid| valid.is_heard)
     }
 
     /// Drops the pairs for which `keep` returns `false`, and updates the selection.

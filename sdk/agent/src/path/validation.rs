@@ -104,10 +104,14 @@ impl PathAgent {
         // Other pairs usually share the cause of the silence, so they are not tried one by one.
         let is_alone = is_alone || self.pairs.selected().is_some_and(|pair| self.pairs.is_silent(pair));
 
+        // If the peer is still heard, neither address has changed, and congestion is the likely
+        // cause. If only one direction works, the peer requests an introduction first.
+        let doubt_threshold = FAILOVER_THRESHOLD * if self.pairs.is_selected_heard() { 2 } else { 1 };
+
         if unanswered == MAPPING_CHECK_THRESHOLD {
             self.pairs.check_responsive_pairs(now);
             self.push(Output::Observe { since: None });
-        } else if unanswered == FAILOVER_THRESHOLD && is_alone {
+        } else if unanswered == doubt_threshold && is_alone {
             self.doubt(now);
         }
     }
