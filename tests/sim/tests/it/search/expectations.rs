@@ -215,7 +215,8 @@ impl Pair<'_> {
         let needs_two_steps = !instant.is_empty() && instant.len() + lasting.len() > 1;
 
         // Known fault: behind a NAT that moves its ports, the first attempt to restore a path can fail.
-        let needs_two_attempts = self.has_moving_port() && !lasting.is_empty() && !self.plan.has_relay();
+        let has_fault = !instant.is_empty() || !lasting.is_empty();
+        let needs_two_attempts = self.has_moving_port() && has_fault && !self.plan.has_relay();
         if needs_two_steps || needs_two_attempts { RECOVERY_TIME } else { Duration::ZERO }
     }
 
