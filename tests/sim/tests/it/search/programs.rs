@@ -263,8 +263,12 @@ impl Link {
             Some(CloseReason::OverBudget) => may_exceed_budget,
             // A fault may have swallowed the packet with that reason.
             Some(CloseReason::Reset) if may_exceed_budget && pair.is_disturbed(&span) => true,
-            // The peer cannot report why it closes a connection during the handshake.
-            Some(CloseReason::TimedOut) if pair.has_restarted(&(self.requested_at..span.end)) => true,
+            // The peer can stop during the handshake, and cannot report its reason then.
+            Some(CloseReason::TimedOut | CloseReason::PeerRestarted)
+                if pair.has_restarted(&(self.requested_at..span.end)) =>
+            {
+                true
+            }
             Some(reason) => pair.may_close(&span, reason),
             None => pair.may_close(&span, &CloseReason::PeerLeft),
         };
