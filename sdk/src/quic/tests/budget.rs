@@ -127,7 +127,9 @@ async fn data_that_is_discarded_for_lack_of_memory_is_sent_again() {
         let file = file.clone();
         tokio::spawn(async move { send.write_chunk(file).await });
     }
-    wait_until("packets are discarded", || b.quic.budget.unread() >= BUDGET / 16 * 15).await;
+
+    // A packet is discarded unless there is room for a whole step of 8 KiB.
+    wait_until("packets are discarded", || b.quic.budget.unread() + (8 << 10) > BUDGET / 16 * 15).await;
 
     for (_, ba, _) in &connections {
         let reading = async { ba.accept_uni().await.unwrap().read_to_end(file.len()).await.unwrap() };
