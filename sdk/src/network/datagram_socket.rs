@@ -61,14 +61,6 @@ impl DatagramSocket {
         }
     }
 
-    pub(crate) async fn writable(&self) -> io::Result<()> {
-        match self {
-            Self::System(socket) => socket.writable().await,
-            #[cfg(feature = "simulation")]
-            Self::Simulated(_) => Ok(()),
-        }
-    }
-
     pub(crate) fn poll_recv_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::System(socket) => socket.poll_recv_ready(cx),

@@ -32,11 +32,12 @@ use meetpoint_proto::text::trim;
 use meetpoint_proto::{AddressClass, addr};
 use socket2::Socket;
 use thiserror::Error;
-use tokio::net::{TcpSocket, TcpStream, UdpSocket, lookup_host};
+use tokio::net::{TcpSocket, TcpStream, lookup_host};
 
 use super::lookups::Lookups;
 use super::nat64::NodeNat64;
 use super::roots::Roots;
+use super::udp::UdpSocket;
 use crate::tasks::SyncBoxFuture;
 
 /// Segments of this size fit IPv6's minimum MTU of 1,280 bytes, so they pass tunnels that drop longer packets without ICMP.

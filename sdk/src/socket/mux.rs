@@ -58,6 +58,8 @@ mod family;
 mod forwarded;
 mod head_start;
 mod replace;
+#[cfg(not(target_family = "wasm"))]
+mod send_buffer;
 mod stats;
 mod unbatch;
 
@@ -267,19 +269,17 @@ impl Mux {
         }
     }
 
-    /// Waits until both sockets take a datagram. QUIC does not tell which one was full, and if the other one were reported as
-    /// ready QUIC would try again and again.
+    /// Waits until each socket that is full has room again, or has been retired.
     async fn writable(self: Arc<Self>) -> io::Result<()> {
-        for family in self.families() {
+        for family in self.families().filter(|family| family.is_full()) {
             let retired = self.waiters.writers.notified();
-            if let Ok(socket) = family.socket() {
-                tokio::select! {
-                    biased;
-                    outcome = socket.writable() => outcome?,
-                    () = retired => {}
-                }
+            tokio::select! {
+                biased;
+                outcome = family.room() => outcome?,
+                () = retired => {}
             }
         }
+
         Ok(())
     }
 
@@ -586,7 +586,9 @@ impl AsyncUdpSocket for Mux {
 }
 
 fn count(counter: &AtomicU64, datagrams: u64) {
-    counter.fetch_add(datagrams, Ordering::Relaxed);
+    if datagrams > 0 {
+        counter.fetch_add(datagrams, Ordering::Relaxed);
+    }
 }
 
 type Writable = Pin<Box<dyn Future<Output = io::Result<()>> + Send + Sync>>;
@@ -602,6 +604,11 @@ struct Poller {
 impl UdpPoller for Poller {
     fn poll_writable(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { mux, wait, has_moved } = self.get_mut();
+        if !mux.families().any(Family::is_full) {
+            *wait = None;
+            return Poll::Ready(Ok(()));
+        }
+
         if !*has_moved && mux.has_moved.load(Ordering::Relaxed) {
             // The previous runtime would never complete this future.
             *wait = None;

@@ -21,8 +21,4 @@ impl UdpSocket {
     pub(crate) fn poll_recv_ready(&self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         match *self {}
     }
-
-    pub(crate) async fn writable(&self) -> io::Result<()> {
-        match *self {}
-    }
 }

@@ -11,14 +11,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
-use quinn::udp::{RecvMeta, Transmit, UdpSocketState};
+use quinn::udp::{BATCH_SIZE, RecvMeta, Transmit, UdpSocketState};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use thiserror::Error;
 use tokio::io::Interest;
-use tokio::net::UdpSocket;
 
 use super::replace::Fault;
+use super::send_buffer::{SendBuffer, duplicate_of};
 use crate::network::datagram_socket::DatagramSocket;
+use crate::network::udp::UdpSocket;
 
 /// Kernel buffers asked for, in bytes: 10 ms at 1.6 Gbit/s. The system may grant less.
 const SOCKET_BUFFER_LEN: usize = 2 << 20;
@@ -45,6 +46,7 @@ pub(super) struct Family {
     /// Set while the socket is waiting for a successor.
     fault: Mutex<Option<Fault>>,
     read_failures: AtomicUsize,
+    send_buffer: SendBuffer,
 }
 
 impl Family {
@@ -84,6 +86,7 @@ impl Family {
             requested,
             fault: Mutex::new(None),
             read_failures: AtomicUsize::new(0),
+            send_buffer: SendBuffer::default(),
         })
     }
 
@@ -101,9 +104,9 @@ impl Family {
         if let Some(socket) = &mut *self.socket.write()
             && let Some(system) = socket.as_system()
         {
-            let duplicate = SockRef::from(system).try_clone()?;
-            duplicate.set_nonblocking(true)?;
-            *socket = Arc::new(DatagramSocket::System(UdpSocket::from_std(duplicate.into())?));
+            let duplicate = duplicate_of(&SockRef::from(system))?;
+            *socket = Arc::new(DatagramSocket::System(UdpSocket::from_std(duplicate)?));
+            self.send_buffer.reset();
         }
         Ok(())
     }
@@ -133,6 +136,7 @@ impl Family {
 
         // `state` describes the system's capabilities, so it also applies to the successor.
         self.clear_read_failures();
+        self.send_buffer.reset();
         *self.local.lock() = new;
         *self.socket.write() = successor.socket.into_inner();
         *fault = None;
@@ -158,21 +162,40 @@ impl Family {
             Some(Arc::new(DatagramSocket::System(UdpSocket::from_std(socket.into()).unwrap())));
     }
 
-    /// Sends without waiting. The caller has asked the gate.
+    /// Sends without waiting.
+    #[allow(clippy::disallowed_methods, reason = "the caller has consulted the egress filter")]
     pub(super) fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         // Without a state, QUIC makes no batches, because `max_transmit_segments` is 1.
-        match (&*self.socket()?, &self.state) {
-            (DatagramSocket::System(socket), Some(state)) => {
-                socket.try_io(Interest::WRITABLE, || state.try_send(socket.into(), transmit))
-            }
+        let result = match (&*self.socket()?, &self.state) {
+            (DatagramSocket::System(socket), Some(state)) => state.try_send(socket.into(), transmit),
             (DatagramSocket::System(socket), None) => {
-                socket.try_send_to(transmit.contents, transmit.destination).map(drop)
+                SockRef::from(socket).send_to(transmit.contents, &transmit.destination.into()).map(drop)
             }
             #[cfg(feature = "simulation")]
             (DatagramSocket::Simulated(socket), _) => {
                 socket.send_to(transmit.contents, transmit.destination, None)
             }
+        };
+
+        self.send_buffer.record(&result);
+        result
+    }
+
+    /// Returns whether the most recent call of [`Self::try_send`] found no room.
+    pub(super) fn is_full(&self) -> bool {
+        self.send_buffer.is_full()
+    }
+
+    /// Waits until a full socket has room again.
+    pub(super) async fn room(&self) -> io::Result<()> {
+        if let Ok(socket) = self.socket()
+            && let Some(system) = socket.as_system()
+        {
+            self.send_buffer.room(SockRef::from(system)).await?;
         }
+
+        self.send_buffer.record(&Ok(()));
+        Ok(())
     }
 
     /// Receives without waiting, and returns the number of buffers that were filled.
@@ -183,7 +206,7 @@ impl Family {
     ) -> io::Result<usize> {
         let socket = self.socket()?;
         if let (Some(socket), Some(state)) = (socket.as_system(), &self.state) {
-            return socket.try_io(Interest::READABLE, || state.recv(socket.into(), buffers, metas));
+            return receive_batch(socket, state, buffers, metas);
         }
 
         let (Some(buffer), Some(meta)) = (buffers.first_mut(), metas.first_mut()) else { return Ok(0) };
@@ -213,6 +236,28 @@ impl fmt::Debug for Family {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Family({})", self.local.lock())
     }
+}
+
+/// Receives several datagrams with one system call, and returns the number of filled buffers.
+///
+/// On Linux, `recvmmsg` only leaves buffers empty if it has run out of datagrams. Reporting this to
+/// Tokio saves the second call that would otherwise follow each packet on a slow line.
+fn receive_batch(
+    socket: &UdpSocket,
+    state: &UdpSocketState,
+    buffers: &mut [IoSliceMut<'_>],
+    metas: &mut [RecvMeta],
+) -> io::Result<usize> {
+    let mut count = 0;
+    let result = socket.try_io(Interest::READABLE, || {
+        count = state.recv(socket.into(), buffers, metas)?;
+
+        let is_drained =
+            cfg!(any(target_os = "linux", target_os = "android")) && count < buffers.len().min(BATCH_SIZE);
+        if is_drained { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(count) }
+    });
+
+    if count > 0 { Ok(count) } else { result }
 }
 
 /// False if the kernel has no IPv6. A machine without an IPv6 network has the socket all the same: sending fails until there is

@@ -11,8 +11,10 @@ use std::task::{Poll, ready};
 
 use quinn::udp::{BATCH_SIZE, RecvMeta};
 
-/// A node reads one batch at a time until this many reads in a row have returned data. The slots
-/// for more take up to 2 MiB, which a node with little traffic never needs.
+/// With a second slot, the read of a single packet also shows that no other one is waiting.
+const INITIAL_SLOTS: usize = if BATCH_SIZE > 1 { 2 } else { 1 };
+/// A node keeps its initial slots until this many reads in a row have returned data. The slots for
+/// a full read take up to 2 MiB, which a node with little traffic never needs.
 const READS_BEFORE_GROWTH: usize = 32;
 
 /// The batches that have been read from a socket, and the position of the next packet in them.
@@ -30,7 +32,7 @@ pub(super) struct Unbatcher {
 impl Unbatcher {
     pub(super) fn new(max_batch_len: usize) -> Self {
         Self {
-            slots: vec![0; max_batch_len].into(),
+            slots: vec![0; max_batch_len * INITIAL_SLOTS].into(),
             slot_len: max_batch_len,
             consecutive_reads: 0,
             batches: [RecvMeta::default(); BATCH_SIZE],
@@ -130,14 +132,14 @@ mod tests {
     }
 
     #[test]
-    fn occasional_packets_need_only_one_slot() {
+    fn occasional_packets_need_only_the_initial_slots() {
         let mut unbatcher = Unbatcher::new(16);
 
         for _ in 0..2 * READS_BEFORE_GROWTH {
             assert_eq!(next_packets(&mut unbatcher, &[("a", 1)]), ["a"]);
             assert!(next_packets(&mut unbatcher, &[]).is_empty());
         }
-        assert_eq!(unbatcher.slots.len(), 16);
+        assert_eq!(unbatcher.slots.len(), 16 * INITIAL_SLOTS);
     }
 
     #[test]

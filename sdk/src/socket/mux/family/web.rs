@@ -53,6 +53,14 @@ impl Family {
         Err(ErrorKind::Unsupported.into())
     }
 
+    pub(super) fn is_full(&self) -> bool {
+        false
+    }
+
+    pub(super) fn room(&self) -> impl Future<Output = io::Result<()>> {
+        std::future::ready(Ok(()))
+    }
+
     pub(super) fn try_receive(&self, _: &mut [IoSliceMut<'_>], _: &mut [RecvMeta]) -> io::Result<usize> {
         Err(ErrorKind::Unsupported.into())
     }
