@@ -7,6 +7,7 @@
 //! * It starts over when the connection moves to a different path (RFC 9000, section 9.4).
 //! * It lets a connection resume immediately after an outage.
 //! * It uses a smaller window on a [crowded](crowding) link.
+//! * It starts over from the smallest window if the queue lasts several seconds ([`overload`]).
 //! * It leaves room to retransmit the last packet of the [`handshake`].
 //!
 //! When a path fails during a transfer, the congestion window is full of packets that will never be
@@ -22,6 +23,7 @@ mod handshake;
 mod link_tests;
 mod loss;
 mod loss_cause;
+mod overload;
 #[cfg(test)]
 mod simulation;
 mod slow_start;
@@ -29,7 +31,7 @@ mod stale_rtt;
 
 use std::any::Any;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering::Relaxed};
 
 use quinn::congestion::{Controller, ControllerFactory, ControllerMetrics, CubicConfig};
 use quinn::{Connection, VarInt};
@@ -43,13 +45,15 @@ pub(crate) use delivery::Delivery;
 use handshake::HandshakeWindow;
 use loss::LossMeter;
 use loss_cause::LossClassifier;
+use overload::Overload;
 use slow_start::{Exit, MAX_RESUMPTIONS, SlowStart};
 use stale_rtt::StaleRtt;
 
-/// More than QUIC sends as probes beyond the window, however long an outage lasts: two packets each time, 17 times.
+/// How much data a connection may send on a new path before the losses on the old one are known.
 const REOPENED_BYTES: u64 = 64 << 10;
-/// Room for another probe, even if QUIC has sent two of its own in long packets.
-const PROBE_BYTES: u64 = 16 << 10;
+/// The room for a probe, in packets. Stream data fills it too, and probes are repeated while a
+/// queue delays them, so more room would make that queue grow.
+const PROBE_PACKETS: u64 = 3;
 /// The least window with long packets, until one is lost. CUBIC's first window has room for one, whose acknowledgement the peer would delay by 25 ms.
 const MIN_JUMBO_PACKETS: u64 = 4;
 /// The unit in which CUBIC's window grows. A packet of 1,200 bytes carries four fifths of a TCP segment's data, so a connection would both grow
@@ -67,16 +71,16 @@ impl ControllerFactory for Factory {
             mtu: current_mtu,
             path_start: now,
             min_window: 0,
-            in_flight: 0,
             handshake: HandshakeWindow::default(),
             crowding: Crowding::default(),
             loss: LossMeter::default(),
             classifier: LossClassifier::default(),
+            overload: Overload::default(),
             slow_start: Some(SlowStart::default()),
             slow_start_exit: None,
             resumptions: 0,
             stale_rtt: StaleRtt::default(),
-            signals: Arc::default(),
+            signals: Arc::new(Signals { mtu: current_mtu.into(), ..Signals::default() }),
         })
     }
 }
@@ -89,8 +93,11 @@ fn new_cubic(now: Instant, mtu: u16) -> Box<dyn Controller> {
 #[derive(Debug, Default)]
 pub(super) struct Signals {
     pub(super) delivery: Arc<Delivery>,
-    /// The bytes that may be sent beyond the window, until the next acknowledgement.
-    extra_window: AtomicU64,
+    /// An upper bound for the bytes in flight, which exceed the window if a loss has reduced it.
+    in_flight: AtomicU64,
+    mtu: AtomicU16,
+    /// The least window until the next acknowledgement, or 0.
+    forced_window: AtomicU64,
     is_rtt_inflated: AtomicBool,
     is_closing: AtomicBool,
     is_path_new: AtomicBool,
@@ -114,7 +121,11 @@ impl Signals {
 
     /// Lets a few packets out over a path that has just changed.
     pub(super) fn reopen(&self) {
-        self.extra_window.fetch_add(REOPENED_BYTES, Relaxed);
+        self.make_room(REOPENED_BYTES);
+    }
+
+    fn make_room(&self, bytes: u64) {
+        self.forced_window.fetch_max(self.in_flight.load(Relaxed) + bytes, Relaxed);
     }
 
     /// Makes room for the packet that closes the connection.
@@ -122,9 +133,9 @@ impl Signals {
         self.is_closing.store(true, Relaxed);
     }
 
-    /// Makes room for another probe, because the previous ones were not acknowledged.
+    /// Makes room for a probe, even if the window is full.
     pub(super) fn allow_probe(&self) {
-        self.extra_window.fetch_add(PROBE_BYTES, Relaxed);
+        self.make_room(PROBE_PACKETS * u64::from(self.mtu.load(Relaxed)));
     }
 
     /// Returns whether QUIC's round-trip estimate needs more samples after an outage or overload.
@@ -181,12 +192,11 @@ struct PathController {
     /// Packets that were sent before this time say nothing about the current path.
     path_start: Instant,
     min_window: u64,
-    /// An upper bound for the bytes in flight, which exceed the window if a loss has reduced it.
-    in_flight: u64,
     handshake: HandshakeWindow,
     crowding: Crowding,
     loss: LossMeter,
     classifier: LossClassifier,
+    overload: Overload,
     /// `None` after the first congestion event.
     slow_start: Option<SlowStart>,
     /// Set until it is known whether slow start should be resumed.
@@ -206,16 +216,23 @@ impl PathController {
     }
 
     fn reset(&mut self, now: Instant) {
-        self.in_flight = self.in_flight.max(self.cubic.window());
-
         self.cubic = new_cubic(now, self.mtu);
         self.path_start = now;
         self.min_window = 0;
         self.crowding = Crowding::default();
         self.classifier = LossClassifier::default();
+        self.overload = Overload::default();
         self.slow_start = Some(SlowStart::default());
         self.slow_start_exit = None;
         self.resumptions = 0;
+    }
+
+    fn restart_slow_start(&mut self, now: Instant, window: u64) {
+        let mut config = CubicConfig::default();
+        config.initial_window(window);
+        self.cubic = Arc::new(config).build(now, self.mtu.max(GROWTH_UNIT));
+        self.slow_start = Some(SlowStart::default());
+        self.slow_start_exit = None;
     }
 
     /// Returns to slow start, with the current window, if it has ended although the link was not full.
@@ -225,10 +242,7 @@ impl PathController {
             return;
         }
 
-        let mut config = CubicConfig::default();
-        config.initial_window(self.cubic.window());
-        self.cubic = Arc::new(config).build(now, self.mtu.max(GROWTH_UNIT));
-        self.slow_start = Some(SlowStart::default());
+        self.restart_slow_start(now, self.cubic.window());
         self.resumptions += 1;
     }
 }
@@ -239,6 +253,7 @@ impl Controller for PathController {
             self.reset(now);
         }
 
+        self.signals.in_flight.fetch_add(bytes, Relaxed);
         self.handshake.on_sent(bytes);
         self.signals.delivery.on_sent();
         self.signals.sent.notify_one();
@@ -247,8 +262,8 @@ impl Controller for PathController {
     }
 
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
-        if self.signals.extra_window.load(Relaxed) > 0 {
-            self.signals.extra_window.store(0, Relaxed);
+        if self.signals.forced_window.load(Relaxed) > 0 {
+            self.signals.forced_window.store(0, Relaxed);
             self.slow_start = self.slow_start.map(|_| SlowStart::default());
         }
         self.stale_rtt.on_ack(sent, rtt.get());
@@ -264,10 +279,17 @@ impl Controller for PathController {
 
         self.crowding.on_ack(bytes);
         self.classifier.on_ack(now, sent, bytes);
+        if self.overload.on_ack(now, now - sent) {
+            self.min_window = 0;
+            return self.restart_slow_start(now, 2 * u64::from(self.mtu.max(GROWTH_UNIT)));
+        }
         self.review_slow_start_exit(now, sent);
 
-        let is_paused =
-            self.slow_start.as_mut().is_some_and(|slow_start| slow_start.is_paused(now, now - sent));
+        let shortest = self.classifier.base_rtt().unwrap_or_default();
+        let is_paused = self
+            .slow_start
+            .as_mut()
+            .is_some_and(|slow_start| slow_start.is_paused(now, now - sent, shortest));
         let is_crowded = self.crowding.is_limiting(self.cubic.window());
         self.cubic.on_ack(now, sent, bytes, app_limited || is_paused || is_crowded, rtt);
     }
@@ -278,7 +300,7 @@ impl Controller for PathController {
             self.signals.delivery.on_idle();
         }
 
-        self.in_flight = in_flight;
+        self.signals.in_flight.store(in_flight, Relaxed);
         self.handshake.on_end_acks(in_flight);
         self.stale_rtt.on_end_acks(now);
 
@@ -295,9 +317,6 @@ impl Controller for PathController {
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
-        // A timer can declare a loss after the last acknowledgement, when the window is full again.
-        self.in_flight = self.in_flight.max(self.cubic.window());
-
         self.handshake.on_loss(lost_bytes);
         self.loss.lost += lost_bytes;
         self.signals.delivery.on_loss();
@@ -329,6 +348,7 @@ impl Controller for PathController {
 
     fn on_mtu_update(&mut self, new_mtu: u16) {
         self.mtu = new_mtu;
+        self.signals.mtu.store(new_mtu, Relaxed);
         self.min_window = if new_mtu > BASE_PACKET_LEN { MIN_JUMBO_PACKETS * u64::from(new_mtu) } else { 0 };
         self.cubic.on_mtu_update(new_mtu.max(GROWTH_UNIT));
     }
@@ -338,12 +358,11 @@ impl Controller for PathController {
             .stale_rtt
             .scale(self.cubic_window().max(self.min_window))
             .max(self.handshake.window(self.mtu));
-        let closing = if self.signals.is_closing.load(Relaxed) { REOPENED_BYTES } else { 0 };
 
-        match self.signals.extra_window.load(Relaxed) + closing {
-            0 => window,
-            extra => window.max(self.in_flight) + extra,
+        if self.signals.is_closing.load(Relaxed) {
+            self.signals.make_room(REOPENED_BYTES);
         }
+        window.max(self.signals.forced_window.load(Relaxed))
     }
 
     fn metrics(&self) -> ControllerMetrics {
@@ -378,7 +397,21 @@ mod tests {
         controller.on_sent(now, 1, 2);
         assert!(controller.window() < IN_FLIGHT);
         controller.clone_box().into_any().downcast::<PathController>().unwrap().signals.reopen();
-        assert_eq!(controller.window(), IN_FLIGHT + REOPENED_BYTES);
+        assert_eq!(controller.window(), IN_FLIGHT + 1 + REOPENED_BYTES);
+    }
+
+    #[test]
+    fn repeated_probes_only_let_out_a_few_packets_each() {
+        const IN_FLIGHT: u64 = 1 << 20;
+        let now = crate::clock::now();
+        let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
+        let signals = controller.clone_box().into_any().downcast::<PathController>().unwrap().signals;
+        controller.on_sent(now, IN_FLIGHT, 1);
+
+        for _ in 0..10 {
+            signals.allow_probe();
+        }
+        assert_eq!(controller.window(), IN_FLIGHT + PROBE_PACKETS * u64::from(BASE_PACKET_LEN));
     }
 
     #[test]
@@ -387,6 +420,7 @@ mod tests {
         let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
         controller.on_end_acks(now, 0, false, Some(1));
         let filled = controller.window();
+        controller.on_sent(now, filled, 2);
 
         controller.on_congestion_event(now, now, false, 1);
         assert!(controller.window() < filled);

@@ -214,7 +214,7 @@ impl Flow {
             self.resume_arrived.notified().await;
             self.datagram_arrived.notify_one();
 
-            Signals::of(connection).reopen();
+            Signals::of(connection).allow_probe();
             nudge(connection);
 
             let opened = *self.opened.lock();

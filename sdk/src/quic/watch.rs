@@ -132,6 +132,7 @@ async fn follow(
                 // Idle connections are skipped, because hundreds of probes would slow down the new
                 // path enough to cause yet another change.
                 let traffic = Traffic::of(connection);
+                Signals::of(connection).reopen();
                 resume(connection, &RESUME).await;
                 settled = Some(traffic);
             }
@@ -211,9 +212,9 @@ async fn resume(connection: &Connection, mut probe: &'static [u8]) {
     let signals = Signals::of(connection);
     let mut acknowledged = signals.acknowledged();
     let mut interval = (connection.min_rtt() * 2).clamp(MIN_PROBE_INTERVAL, MAX_PROBE_INTERVAL);
-    signals.reopen();
 
     for _ in 0..MAX_PROBES {
+        signals.allow_probe();
         let sent = Some(clock::now());
         if connection.send_datagram(probe.into()).is_err() {
             return;
@@ -221,7 +222,6 @@ async fn resume(connection: &Connection, mut probe: &'static [u8]) {
 
         if timeout(interval, acknowledged.wait_for(|newest| *newest >= sent)).await.is_err() {
             interval = (interval * 2).min(MAX_PROBE_INTERVAL);
-            signals.allow_probe();
         } else if signals.is_rtt_inflated() {
             probe = &NUDGE;
         } else {

@@ -137,6 +137,26 @@ fn a_large_buffer_is_not_filled() {
 }
 
 #[test]
+fn a_buffer_that_never_overflows_does_not_keep_filling() {
+    let bottomless = |mbit_per_s| Line { buffer: Duration::from_secs(600), ..Line::clean(mbit_per_s, 10) };
+
+    // A loss ends slow start, and a link that slows down is left with a window that is too large.
+    for first in [bottomless(1), Line { lost_permille: 100, ..bottomless(1) }, bottomless(40)] {
+        let mut simulation = download(first, 1);
+        simulation.run(Duration::from_secs(3));
+        simulation.move_to(bottomless(1));
+        simulation.run(Duration::from_secs(30));
+
+        simulation.delays.clear();
+        let rate = simulation.run(Duration::from_secs(90))[0];
+
+        let longest = simulation.delays.iter().max().unwrap();
+        assert!(*longest < Duration::from_secs(10), "{longest:?} after {first:?}");
+        assert!(rate > 0.85, "{rate} Mbit/s after {first:?}");
+    }
+}
+
+#[test]
 fn the_window_of_a_fast_path_is_not_used_on_a_slow_one() {
     let mut simulation = download(Line::clean(200, 20), 1);
     simulation.run(Duration::from_secs(1));

@@ -99,6 +99,11 @@ impl LossClassifier {
         self.previous_round.is_some() && !is_frequent && !follows_long_gap && !self.has_standing_queue()
     }
 
+    /// Returns the shortest round trip on this path.
+    pub(super) const fn base_rtt(&self) -> Option<Duration> {
+        self.base_rtt
+    }
+
     /// Returns whether a queue delayed all packets of the last complete round trip.
     pub(super) fn has_standing_queue(&self) -> bool {
         self.base_rtt.zip(self.previous_round).is_some_and(|(base, round)| round.has_standing_queue(base))

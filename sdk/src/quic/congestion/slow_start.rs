@@ -12,6 +12,9 @@ use web_time::{Duration, Instant};
 const MIN_QUEUE_DELAY: Duration = Duration::from_millis(50);
 /// How long the shortest round trip counts. A longer one may be due to another path, or to the traffic of others.
 const BASE_RTT_LIFETIME: Duration = Duration::from_secs(10);
+/// How far the base may rise above the path's shortest round trip. The longer one may also be due
+/// to this connection's own queue, which would otherwise keep growing.
+const MAX_BASE_RTT_RISE: Duration = Duration::from_secs(1);
 /// Slow start ended too early if it lost at most three packets, or this fraction of the window.
 const MAX_PREMATURE_LOSS_BYTES: u64 = 3 * 1_200;
 const PREMATURE_LOSS_DIVISOR: u64 = 8;
@@ -25,10 +28,12 @@ pub(super) struct SlowStart {
 }
 
 impl SlowStart {
-    /// Takes a packet's round trip. Returns whether the window must not grow for it.
-    pub(super) fn is_paused(&mut self, now: Instant, rtt: Duration) -> bool {
+    /// Takes a packet's round trip, and the path's `shortest`. Returns whether the window must not grow for it.
+    pub(super) fn is_paused(&mut self, now: Instant, rtt: Duration, shortest: Duration) -> bool {
         self.base_rtt.take_if(|(base, at)| rtt <= *base || now >= *at + BASE_RTT_LIFETIME);
         let (base, _) = *self.base_rtt.get_or_insert((rtt, now));
+
+        let base = base.min(shortest + MAX_BASE_RTT_RISE);
         rtt > base + MIN_QUEUE_DELAY.max(base / 4)
     }
 }
@@ -74,7 +79,8 @@ mod tests {
             [(0, 40, false), (1, 85, false), (2, 95, true), (9, 95, true), (10, 95, false)]
         {
             let now = start + Duration::from_secs(second);
-            assert_eq!(slow_start.is_paused(now, Duration::from_millis(rtt_ms)), is_paused, "{second}");
+            let [rtt, shortest] = [rtt_ms, 40].map(Duration::from_millis);
+            assert_eq!(slow_start.is_paused(now, rtt, shortest), is_paused, "{second}");
         }
     }
 }
