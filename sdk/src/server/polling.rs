@@ -89,10 +89,11 @@ pub(crate) fn open(
             serde_json::from_slice(&response.body).ok().filter(|_| response.status == StatusCode::OK);
         let is_answer = |opened: &Opened| opened.channel.is_some() || opened.rejected.is_some();
         let Some(Opened { channel, rejected }) = opened.filter(is_answer) else { return Ok(None) };
-        let seeds = match unproven {
-            Some(unproven) => options.secrets.verify(&options.server, &unproven, &keys, &response.headers)?,
-            None => Vec::new(),
-        };
+        if let Some(unproven) = unproven {
+            options.secrets.verify(&options.server, &unproven, &keys, &response.headers)?;
+        }
+
+        let seeds = options.secrets.seeds();
         let token = channel.unwrap_or_default();
         let stream = is_kept(&response).then_some(stream);
         let sending = Requester { options: options.clone(), token, stream };

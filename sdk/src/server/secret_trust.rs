@@ -36,6 +36,8 @@ pub(crate) struct SecretTrust {
 struct State {
     keys: Vec<SecretKey>,
     proven: Vec<Fingerprint>,
+    /// The URLs of the seeds that the most recent proof has named.
+    seeds: Vec<String>,
 }
 
 /// A channel on which the server still has to prove the secret.
@@ -66,24 +68,32 @@ impl SecretTrust {
         self.state.lock().keys.clone()
     }
 
-    /// Checks the server's answer to the proofs of `keys`, and trusts its certificate from now on. Returns the seeds that it names, as
-    /// URLs: also a seed on this machine has to prove the secret by TLS.
+    /// Checks the server's response to the proofs of `keys`, and trusts its certificate from now on.
     pub(crate) fn verify(
         &self,
         server: &ServerUrl,
         unproven: &Unproven,
         keys: &[SecretKey],
         answer: &HeaderMap,
-    ) -> Result<Vec<String>, OpenError> {
+    ) -> Result<(), OpenError> {
         let text = |name: &str| answer.get(name).and_then(|value| value.to_str().ok());
         match text(PROOF_HEADER) {
             Some(proof) if unproven.binding.is_answered(proof, keys) => self.remember(unproven.fingerprint),
             Some(_) => return Err(OpenError::SecretDiffers { server: server.clone() }),
             None => return Err(OpenError::SecretUnproven { server: server.clone() }),
         }
+
+        // Even a seed on this machine has to prove the secret using TLS.
         let named = text(SEEDS_HEADER).unwrap_or_default().split(',').take(MAX_SEEDS);
         let seeds = named.filter_map(|seed| seed.trim().parse::<SeedAddr>().ok());
-        Ok(seeds.map(|seed| format!("https://{}:{}", seed.host, seed.port)).collect())
+        self.state.lock().seeds = seeds.map(|seed| format!("https://{}:{}", seed.host, seed.port)).collect();
+        Ok(())
+    }
+
+    /// Returns the seeds that a server has named. It only does so with its first proof, and the node
+    /// may not have used that connection.
+    pub(crate) fn seeds(&self) -> Vec<String> {
+        self.state.lock().seeds.clone()
     }
 
     /// A server with this certificate has proven the secret.

@@ -125,10 +125,11 @@ async fn upgrade(options: &OpenOptions, link: Link, early: Option<EarlyJoin>) ->
 
     match client_async_with_config(request, stream, Some(config())).await {
         Ok((socket, response)) => {
-            let seeds = match unproven {
-                Some(unproven) => options.secrets.verify(server, &unproven, &keys, response.headers())?,
-                None => Vec::new(),
-            };
+            if let Some(unproven) = unproven {
+                options.secrets.verify(server, &unproven, &keys, response.headers())?;
+            }
+
+            let seeds = options.secrets.seeds();
             let is_leaderless = response.headers().contains_key(LEADERLESS_HEADER);
             Ok(Control { socket, local, remote, secure, seeds, is_leaderless, has_early_join })
         }
