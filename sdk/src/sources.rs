@@ -400,6 +400,29 @@ impl Sources {
     }
 }
 
+/// Returns the hosts of the servers that a source finds within `duration`, or why it has failed.
+#[doc(hidden)]
+#[cfg(not(target_family = "wasm"))]
+pub async fn find_hosts(source: Arc<dyn SeedSource>, duration: Duration) -> Result<Vec<String>, String> {
+    let mut sources = Sources::start(&[source], &Arc::default());
+    let mut hosts = Vec::new();
+
+    let _ = timeout(duration, async {
+        while let Some(event) = sources.next().await {
+            let SeedChange::Found { seed, .. } = event.change else { continue };
+            let url = seed.address.parse::<crate::ServerUrl>().ok().map(|url| url.host);
+            let named = seed.address.parse::<meetpoint_proto::SeedAddr>().ok();
+            hosts.extend(named.map(|seed| seed.host.to_string()).or(url));
+        }
+    })
+    .await;
+
+    match sources.failures().pop() {
+        Some(failure) if hosts.is_empty() => Err(failure),
+        _ => Ok(hosts),
+    }
+}
+
 /// Runs a source once. It may be the application's code, so a panic counts as its error.
 async fn search(source: &dyn SeedSource, seeds: &Seeds) -> Result<(), String> {
     let searched = catch_panic("server source", async { source.search(seeds).await }).await;

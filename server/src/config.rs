@@ -161,6 +161,7 @@ impl ServeArgs {
             notify: self.notify.validate()?,
             seed_timing: SeedTiming::default(),
             raft_advertise: self.raft.raft_advertise.clone(),
+            election_timeout: self.raft.election_timeout,
             raft: raft_settings(self.raft, raft_secret.as_ref())?,
             raft_secret,
         })

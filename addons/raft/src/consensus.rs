@@ -31,13 +31,17 @@ use crate::state_machine::{Draft, StateMachine};
 use crate::types::Address;
 use crate::{ID, LOG_FILE, REJOIN_AT, RETRY_INTERVAL, Replication, duplicate_id};
 
-/// The interval of the leader's heartbeats, which do not wait for any disk.
-const HEARTBEAT_INTERVAL_MS: u64 = 100;
-/// The minimum time without a heartbeat before an election. The maximum is twice as long.
+/// The longest interval of the leader's heartbeats, which do not wait for any disk.
+const MAX_HEARTBEAT_INTERVAL_MS: u64 = 100;
+/// The default election timeout. A follower waits three to four times as long for a silent leader,
+/// because it first lets the leader's lease expire.
 pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
 /// The number of entries between two snapshots, and of those kept behind a snapshot for servers that were away briefly.
 const ENTRIES_PER_SNAPSHOT: u64 = 20_000;
 const ENTRIES_KEPT_BEHIND_SNAPSHOT: u64 = 5_000;
+
+/// Looks up the hosts of other servers, if an entry of `--join` is a source such as `mdns`.
+pub type Discovery = Arc<dyn Fn(&str) -> Option<BoxFuture<'static, io::Result<Vec<String>>>> + Send + Sync>;
 
 /// The settings of one server.
 pub struct Settings {
@@ -53,6 +57,11 @@ pub struct Settings {
     pub advertise: Option<String>,
     /// The servers to join (`--join`). With an empty list a new server founds a service at once.
     pub join: Vec<String>,
+    /// Resolves the entries of `join` that are not addresses.
+    pub discovery: Option<Discovery>,
+    /// Replaces the default of 400 ms. All servers must use the same value. A sole voter and the
+    /// target of a leadership transfer do not wait for it.
+    pub election_timeout: Option<Duration>,
     /// The secret that all servers share.
     pub secret: ClusterSecret,
     /// TLS to other servers. It need not verify their certificates, because they prove the secret.
@@ -99,6 +108,7 @@ pub struct Consensus {
     pub(crate) address: Address,
     pub(crate) advertise: Option<String>,
     pub(crate) join: Arc<[String]>,
+    pub(crate) discovery: Option<Discovery>,
     /// The registry's group, to which `raft` and `network` belong.
     pub(crate) registry: Arc<Participant>,
     pub(crate) groups: Vec<Arc<Group>>,
@@ -118,28 +128,16 @@ impl Consensus {
         registry: Arc<dyn Registry>,
         tasks: Tasks,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Self::start_with_election_timeout(settings, registry, tasks, None)
-    }
-
-    /// Like [`Self::start`], but lets tests override the minimum election timeout. All servers must
-    /// use the same value. A sole voter and the target of a leadership transfer do not wait for it.
-    #[doc(hidden)]
-    pub fn start_with_election_timeout(
-        settings: Settings,
-        registry: Arc<dyn Registry>,
-        tasks: Tasks,
-        election_timeout: Option<Duration>,
-    ) -> BoxFuture<'static, Result<Self, StartError>> {
         // Without the box, openraft's generic code would be compiled in the caller's crate.
-        Box::pin(Self::start_unboxed(settings, registry, tasks, election_timeout.unwrap_or(ELECTION_TIMEOUT)))
+        Box::pin(Self::start_unboxed(settings, registry, tasks))
     }
 
     async fn start_unboxed(
         settings: Settings,
         registry: Arc<dyn Registry>,
         tasks: Tasks,
-        election_timeout: Duration,
     ) -> Result<Self, StartError> {
+        let election_timeout = settings.election_timeout.unwrap_or(ELECTION_TIMEOUT);
         let credentials = Credentials::new(&settings.secret, registry.schema())?;
         let (id, machine, mut network) =
             open(&settings, credentials, registry).await.map_err(StartError::Data)?;
@@ -150,7 +148,8 @@ impl Consensus {
         let registry =
             Participant::start(id, config, network.clone(), Machine::Registry(machine.clone())).await?;
         let registry = Arc::new(registry);
-        let Settings { folder, diverged, stores, address, advertise, join, started_ms, .. } = settings;
+        let Settings { folder, diverged, stores, address, advertise, join, discovery, started_ms, .. } =
+            settings;
         let group = |store| Arc::new(Group::new(store, registry.clone(), &folder, diverged.clone()));
         Ok(Self {
             raft: registry.raft.clone(),
@@ -161,6 +160,7 @@ impl Consensus {
             address,
             advertise,
             join: join.into(),
+            discovery,
             registry,
             diverged,
             restart: Restart::new(started_ms, tasks.clone()),
@@ -376,7 +376,7 @@ async fn own_id(log: &Log) -> io::Result<u64> {
 pub(crate) fn raft_config(election_timeout: Duration) -> openraft::Config {
     let election_ms = election_timeout.as_millis() as u64;
     openraft::Config {
-        heartbeat_interval: HEARTBEAT_INTERVAL_MS,
+        heartbeat_interval: MAX_HEARTBEAT_INTERVAL_MS.min(election_ms / 4),
         election_timeout_min: election_ms,
         election_timeout_max: 2 * election_ms,
         enable_pre_vote: Some(true),

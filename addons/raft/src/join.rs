@@ -4,6 +4,9 @@
 //! they are new as well, the first server of the list founds the service, and the others join it. In all other cases it waits, for
 //! example with an empty disk while nobody answers. So a list never leads to a second service. Without a list a server founds at
 //! once.
+//!
+//! A list may also contain sources of [`Discovery`](crate::Discovery). They cannot show that no service exists, so such
+//! a list never founds one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -173,6 +176,15 @@ impl Consensus {
     async fn resolve_list(&self) -> ResolvedList {
         let mut listed = ResolvedList { others: BTreeSet::new(), is_first: false, is_whole: true };
         for (index, entry) in self.join.iter().enumerate() {
+            if let Some(hosts) = self.discovery.as_ref().and_then(|discover| discover(entry)) {
+                listed.is_whole = false;
+                match hosts.await {
+                    Ok(hosts) => listed.others.extend(self.discovered_addresses(&hosts).await),
+                    Err(error) => warn!(source = entry, %error, "failed to discover other servers; retrying"),
+                }
+                continue;
+            }
+
             let is_advertised = self.advertise.as_ref() == Some(entry);
             let found = match timeout(ANSWER_TIMEOUT, lookup_host(entry)).await {
                 _ if is_advertised => BTreeSet::new(),
@@ -193,6 +205,21 @@ impl Consensus {
             listed.others.extend(found.into_iter().filter(is_other));
         }
         listed
+    }
+
+    /// Discovery only reports the port for nodes, so all servers must replicate on the same port.
+    async fn discovered_addresses(&self, hosts: &[String]) -> Vec<SocketAddr> {
+        let Ok(own) = self.address.raft.parse::<SocketAddr>() else { return Vec::new() };
+
+        let mut found = Vec::new();
+        for host in hosts {
+            let name = (host.trim_matches(['[', ']']), own.port());
+            match timeout(ANSWER_TIMEOUT, lookup_host(name)).await {
+                Ok(Ok(addresses)) => found.extend(addresses.filter(|addr| *addr != own)),
+                _ => warn!(host, "failed to resolve a discovered server; retrying"),
+            }
+        }
+        found
     }
 
     async fn ask_to_join(&self, mut to: Address) -> io::Result<JoinAnswer> {

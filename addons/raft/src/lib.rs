@@ -71,7 +71,7 @@ mod types;
 use std::time::Duration;
 
 pub use channel::{Channel, Transport};
-pub use consensus::{Consensus, Ended, Settings, StartError};
+pub use consensus::{Consensus, Discovery, Ended, Settings, StartError};
 pub use group::StoreSettings;
 pub use leadership::LEADER_LOST_TIMEOUT;
 pub use meetpoint_raft_types::{

@@ -74,6 +74,8 @@ fn settings(dir: &Path) -> Settings {
         address: Address::default(),
         advertise: None,
         join: Vec::new(),
+        discovery: None,
+        election_timeout: None,
         secret: testing::secret(),
         tls: testing::connector(),
         started_ms: 0,
@@ -228,10 +230,8 @@ async fn a_sole_voter_does_not_wait_for_the_election_timeout() {
         let tasks = Tasks::default();
         let _abort = tasks.abort_on_drop();
         let registry = testing::registry(dir.path());
-        let long = Some(2 * TEST_TIMEOUT);
-        let server = Consensus::start_with_election_timeout(settings(dir.path()), registry, tasks, long)
-            .await
-            .unwrap();
+        let settings = Settings { election_timeout: Some(2 * TEST_TIMEOUT), ..settings(dir.path()) };
+        let server = Consensus::start(settings, registry, tasks).await.unwrap();
 
         server.join().await;
         timeout(TEST_TIMEOUT, server.leadership_gained()).await.expect(start);

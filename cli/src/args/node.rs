@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use meetpoint::sources::{Dns, HttpList, MulticastGroup};
+use meetpoint::sources::{Dns, HttpList, Mdns, Multicast, MulticastGroup, SeedFile};
 use meetpoint_proto::name::{NodeName, name_like};
 use meetpoint_proto::text::trim;
 use meetpoint_proto::{ClusterNetwork, NetworkType, SeedAddr};
@@ -370,6 +370,19 @@ pub(crate) enum Discover {
     HttpList(HttpList),
 }
 
+impl Discover {
+    /// Adds this source to a node, with its default settings.
+    pub(crate) fn add_to(&self, builder: meetpoint::Builder) -> meetpoint::Builder {
+        match self {
+            Self::Mdns => builder.source(Mdns),
+            Self::Multicast(group) => builder.source(Multicast::new(*group)),
+            Self::File(path) => builder.source(SeedFile::new(path)),
+            Self::Dns(dns) => builder.source(dns.clone()),
+            Self::HttpList(list) => builder.source(list.clone()),
+        }
+    }
+}
+
 impl std::str::FromStr for Discover {
     type Err = String;
 
@@ -437,6 +450,6 @@ pub(super) fn url(text: &str) -> Result<String, String> {
     text.parse::<meetpoint::ServerUrl>().map(|_| text.to_owned()).map_err(text_of)
 }
 
-fn domain(text: &str) -> Result<String, String> {
+pub(super) fn domain(text: &str) -> Result<String, String> {
     Dns::new(text).map(|_| text.to_owned()).map_err(text_of)
 }

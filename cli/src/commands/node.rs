@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint::sources::{HttpList, Mdns, Multicast, SeedFile};
+use meetpoint::sources::{HttpList, Multicast};
 use meetpoint::{ConnectError, Connection, EffectiveNetwork, Event, Events, Node, StartError};
 use meetpoint_proto::JoinToken;
 use meetpoint_proto::text::trim;
@@ -168,9 +168,8 @@ fn trust(mut builder: meetpoint::Builder, args: &NodeArgs) -> Result<meetpoint::
 /// Adds the sources of `--discover`.
 fn discover(builder: meetpoint::Builder, args: &NodeArgs) -> meetpoint::Builder {
     args.discover.iter().fold(builder, |builder, source| match source {
-        Discover::Mdns => builder.source(Mdns),
+        Discover::Mdns | Discover::File(_) => source.add_to(builder),
         Discover::Multicast(group) => builder.source(Multicast::new(*group).timeout(args.discover_timeout)),
-        Discover::File(path) => builder.source(SeedFile::new(path)),
         Discover::Dns(dns) => builder.source(dns.clone().insecure_http(args.insecure_http)),
         Discover::HttpList(registry) => {
             let registry = registry.clone().insecure_http(args.insecure_http);

@@ -18,6 +18,8 @@ use printed::TokenFiles;
 
 mod announce;
 mod dev;
+#[cfg(feature = "replication")]
+mod discover;
 mod printed;
 
 /// How often to check whether the server's key has changed.
@@ -103,10 +105,11 @@ async fn start(config: ServeConfig, log: LogFormat, is_dev: bool) -> Result<Star
     match config.raft.clone() {
         #[cfg(feature = "replication")]
         Some(settings) => {
-            let timeout = election_timeout()?;
-            let server = meetpoint_server::RaftServer::start_with_election_timeout(config, settings, timeout)
-                .await
-                .map_err(Failure::not_started)?;
+            let discovery = std::sync::Arc::new(discover::other_servers);
+            let server =
+                meetpoint_server::RaftServer::start_with_discovery(config, settings, Some(discovery))
+                    .await
+                    .map_err(Failure::not_started)?;
             let restart = server.restart_requested();
             let printing = printed::print_fingerprints(server.joined(), server.controls().clone());
 
@@ -143,17 +146,6 @@ async fn start(config: ServeConfig, log: LogFormat, is_dev: bool) -> Result<Star
             Ok(Started { notes, ..started })
         }
     }
-}
-
-/// Reads the election timeout that the end-to-end tests set. This is not a supported setting.
-#[cfg(feature = "replication")]
-fn election_timeout() -> Result<Option<Duration>, Failure> {
-    const VARIABLE: &str = "MEETPOINT_TEST_ELECTION_MS";
-
-    let Ok(value) = std::env::var(VARIABLE) else { return Ok(None) };
-    let invalid = |_| Failure::usage(format!("{VARIABLE}={value}: expected a number of milliseconds"));
-    let timeout_ms = value.parse::<u32>().map_err(invalid)?;
-    Ok(Some(Duration::from_millis(timeout_ms.into())))
 }
 
 /// Records the server's address for administrative commands. The returned future updates the record

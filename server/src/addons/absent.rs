@@ -78,6 +78,7 @@ const FEATURES: &[Feature] = &[
             ("raft-addr", "MEETPOINT_RAFT_ADDR"),
             ("raft-advertise", "MEETPOINT_RAFT_ADVERTISE"),
             ("join", "MEETPOINT_JOIN"),
+            ("election-timeout", "MEETPOINT_ELECTION_TIMEOUT"),
             ("edge", "MEETPOINT_EDGE"),
             ("secret-file", "MEETPOINT_RAFT_SECRET_FILE"),
         ],

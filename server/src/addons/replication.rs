@@ -41,13 +41,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use meetpoint_io::tasks::Tasks;
 use meetpoint_proto::seed::Host;
-use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings};
+use meetpoint_raft::{ALPN, Address, Consensus, Discovery, Ended, RETRY_INTERVAL, Settings};
 use meetpoint_raft_types::MoveAside;
 use sqlx::Connection as _;
 use tokio::net::TcpListener;
@@ -122,23 +121,22 @@ impl RaftServer {
         config: ServeConfig,
         settings: RaftSettings,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Self::start_with_election_timeout(config, settings, None)
+        Self::start_with_discovery(config, settings, None)
     }
 
-    /// Like [`Self::start`], but lets tests override the minimum election timeout.
-    #[doc(hidden)]
-    pub fn start_with_election_timeout(
+    /// Like [`Self::start`], but can resolve sources such as `mdns` in the list of servers to join.
+    pub fn start_with_discovery(
         config: ServeConfig,
         settings: RaftSettings,
-        timeout: Option<Duration>,
+        discovery: Option<Discovery>,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Self::start_unboxed(config, settings, timeout).boxed()
+        Self::start_unboxed(config, settings, discovery).boxed()
     }
 
     async fn start_unboxed(
         mut config: ServeConfig,
         settings: RaftSettings,
-        timeout: Option<Duration>,
+        discovery: Option<Discovery>,
     ) -> Result<Self, StartError> {
         let addr = settings.addr;
         let (http, missing) = bind_http_of(&config)?;
@@ -154,10 +152,8 @@ impl RaftServer {
         let abort_tasks = tasks.abort_on_drop();
         let registry = Arc::new(RegistryFile::new(&config.data));
         let stores = Stores::new(&config.data);
-        let settings = consensus_settings(&config, settings, addr, &stores)?;
-        let starting =
-            Consensus::start_with_election_timeout(settings, registry.clone(), tasks.clone(), timeout);
-        let consensus = match starting.await {
+        let settings = Settings { discovery, ..consensus_settings(&config, settings, addr, &stores)? };
+        let consensus = match Consensus::start(settings, registry.clone(), tasks.clone()).await {
             Ok(consensus) => consensus,
             Err(meetpoint_raft::StartError::Data(source)) => return Err(unusable_data(&config.data, source)),
             Err(meetpoint_raft::StartError::Other(error)) => return Err(error.into()),
@@ -468,6 +464,8 @@ fn consensus_settings(
         address: entry(config, addr, edge),
         advertise: config.raft_advertise.clone(),
         join,
+        discovery: None,
+        election_timeout: config.election_timeout,
         secret,
         tls: unverified_connector()?,
         started_ms: UnixMs::now().0,

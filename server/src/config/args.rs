@@ -133,15 +133,25 @@ pub struct RaftArgs {
     /// Use the same list on every server. A host name may resolve to several servers. A new server
     /// joins the existing ones. If all servers are new, the first one in the list bootstraps the
     /// group. Without this flag, a new server immediately bootstraps its own group.
+    ///
+    /// `dns:DOMAIN`, `mdns` and `multicast` discover existing servers in the same way as nodes do.
+    /// Those servers must use the same port in --raft-addr as this one.
     #[arg(
         long,
         env = "MEETPOINT_JOIN",
         value_name = "HOST:PORT",
         value_delimiter = ',',
-        value_parser = other_server,
+        value_parser = server_or_source,
         requires = "raft_addr"
     )]
     pub join: Vec<String>,
+    /// Election timeout of replicated servers.
+    ///
+    /// A silent leader is replaced after three to four times this duration. A short timeout causes
+    /// unnecessary elections on slow networks and busy machines. Use the same value on every
+    /// server. Defaults to 400ms.
+    #[arg(long, env = "MEETPOINT_ELECTION_TIMEOUT", value_name = "DURATION", value_parser = election_timeout)]
+    pub election_timeout: Option<Duration>,
     /// Join as a non-voting edge server.
     ///
     /// An edge server provides STUN and the relay and keeps a copy of the registry, but does not
@@ -470,6 +480,24 @@ fn region(text: &str) -> Result<String, String> {
 
 fn other_server(text: &str) -> Result<String, String> {
     control_addr(text).map(|_| text.to_owned())
+}
+
+fn server_or_source(text: &str) -> Result<String, String> {
+    let is_domain =
+        text.strip_prefix("dns:").is_some_and(|domain| matches!(domain.parse(), Ok(Host::Dns(_))));
+    if is_domain || matches!(text, "mdns" | "multicast") { Ok(text.to_owned()) } else { other_server(text) }
+}
+
+fn election_timeout(text: &str) -> Result<Duration, String> {
+    let millis = match text.strip_suffix("ms") {
+        Some(millis) => millis.parse().ok(),
+        None => text.strip_suffix('s').and_then(|seconds| seconds.parse::<u64>().ok()?.checked_mul(1_000)),
+    };
+
+    match millis {
+        Some(millis @ 50..=10_000) => Ok(Duration::from_millis(millis)),
+        _ => Err("expected a duration from 50ms to 10s, for example 100ms".to_owned()),
+    }
 }
 
 pub(super) fn port(text: &str) -> Result<u16, String> {

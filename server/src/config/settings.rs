@@ -121,6 +121,8 @@ pub struct ServeConfig {
     pub raft_secret: Option<super::RaftSecret>,
     /// The host and port by which the other servers reach this one, if its address may change.
     pub raft_advertise: Option<String>,
+    /// The election timeout of replicated servers, unless it is the default.
+    pub election_timeout: Option<Duration>,
 }
 
 /// The listeners that use their default addresses. If another program has such a port in IPv6, they use IPv4 alone.

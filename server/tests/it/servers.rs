@@ -58,15 +58,14 @@ impl Member {
         let short = Duration::from_millis(50);
         config.seed_timing =
             SeedTiming { settle: short, interval: short, timeout: short * 20, per_target: short };
+        config.election_timeout = Some(ELECTION_TIMEOUT);
         let secret = ClusterSecret::from_phrase("a phrase that both servers share");
         let join = join.iter().map(|other| other.raft.to_string()).collect();
         let settings = RaftSettings { addr: self.raft, join, edge: false, secret };
         let stop = self.stop.clone();
         std::thread::spawn(move || {
             Runtime::new().unwrap().block_on(async {
-                let server =
-                    RaftServer::start_with_election_timeout(config, settings, Some(ELECTION_TIMEOUT));
-                server.await.unwrap().run(stop).await.unwrap();
+                RaftServer::start(config, settings).await.unwrap().run(stop).await.unwrap();
             });
         })
     }

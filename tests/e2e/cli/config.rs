@@ -39,6 +39,7 @@ const SERVE: &[Row] = &[
     ("--dev", "maybe", SWITCH),
     ("--drain-timeout", "forever", "from 0s to 24h"),
     ("--edge", "maybe", SWITCH),
+    ("--election-timeout", "1ms", "from 50ms to 10s"),
     ("--external-ip", "two words", "expected an IP address"),
     ("--foreign-cluster", "nameless", "expected NAME=PUBLICKEY"),
     ("--http", "8080", "expected IP:PORT"),

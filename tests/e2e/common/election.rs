@@ -16,7 +16,7 @@ impl ElectionTimeout {
     /// Configures a command that starts a server. A standalone server ignores the setting.
     pub(crate) fn apply(self, mut command: Command) -> Command {
         if matches!(self, Self::Long) {
-            command.env("MEETPOINT_TEST_ELECTION_MS", "5000");
+            command.env("MEETPOINT_ELECTION_TIMEOUT", "5s");
         }
         command
     }

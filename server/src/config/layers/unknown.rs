@@ -11,8 +11,8 @@ const PREFIX: &str = "MEETPOINT_";
 const OF_OTHER_PROGRAMS: [&str; 7] =
     ["FROM", "URL", "INSTALL_DIR", "CONTAINER", "IMAGE", "STOP_GRACE", "VOLUME"];
 /// The variables of the project's test scripts.
-const OF_DEVELOPMENT: [&str; 9] =
-    ["BINARY", "DOC", "FUZZ_RUNS", "LAB", "PYTHON", "SKIPPED", "SYSTEMS", "TEST_ELECTION_MS", "UPDATE"];
+const OF_DEVELOPMENT: [&str; 8] =
+    ["BINARY", "DOC", "FUZZ_RUNS", "LAB", "PYTHON", "SKIPPED", "SYSTEMS", "UPDATE"];
 
 /// The warning about a variable, unless it is in `known` or belongs to another program. The value may be a secret and is left out.
 pub(super) fn warning(name: &str, value: &str, known: &[&OsStr]) -> Option<String> {
