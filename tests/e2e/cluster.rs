@@ -3,6 +3,7 @@
 mod audit;
 mod common;
 mod embedding;
+mod founders;
 mod kept;
 mod logs;
 mod members;
@@ -10,6 +11,7 @@ mod messages;
 mod quorum;
 mod report;
 mod restart;
+mod routing;
 mod services;
 mod sessions;
 mod shop;

@@ -7,6 +7,8 @@ mod addresses;
 mod admission;
 pub(crate) mod applications;
 mod cluster;
+#[cfg(feature = "cluster")]
+mod cluster_delivery;
 mod containers;
 mod demo;
 mod direct;

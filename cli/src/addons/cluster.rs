@@ -8,6 +8,7 @@ mod socket;
 
 use std::path::PathBuf;
 
+use meetpoint::sources::FixedSeeds;
 use meetpoint_cluster::{Builder, Cluster, Config, Ending, NewFounder, StartError};
 use meetpoint_proto::{Code, NodeName};
 
@@ -87,6 +88,13 @@ fn builder(name: &str, args: &StartArgs) -> Result<Builder, Failure> {
     let mut builder = Cluster::builder(name)
         .seeds(&args.seeds)
         .node(|node| describe(node, args).port_mapping(!args.no_port_mapping));
+    if !args.seeds_of.is_empty() || !args.discover.is_empty() {
+        // A member that has a source, even an empty one, founds no cluster.
+        builder = builder.source(FixedSeeds::default()).node(|node| {
+            let node = args.seeds_of.iter().fold(node, meetpoint::Builder::seeds_of);
+            args.discover.iter().fold(node, |node, source| source.add_to(node))
+        });
+    }
     if let Some(port) = args.port {
         builder = builder.port(port);
     }

@@ -361,6 +361,30 @@ pub(crate) struct StartArgs {
         help_heading = heading::JOIN
     )]
     pub(crate) seeds: Vec<SeedAddr>,
+    /// Domain in which to look up the cluster's servers using DNS SRV records.
+    ///
+    /// The member queries `_meetpoint._tcp.DOMAIN`. Can be repeated.
+    #[arg(
+        long,
+        env = "MEETPOINT_SEEDS_OF",
+        value_name = "DOMAIN",
+        value_delimiter = ',',
+        value_parser = super::node::domain,
+        help_heading = heading::JOIN
+    )]
+    pub(crate) seeds_of: Vec<String>,
+    /// Source for discovering the cluster's servers, as for `meetpoint node`.
+    ///
+    /// For example, `mdns` finds servers on the LAN that were started with --announce. Can be
+    /// repeated.
+    #[arg(
+        long,
+        env = "MEETPOINT_DISCOVER",
+        value_name = "SOURCE",
+        value_delimiter = ',',
+        help_heading = heading::JOIN
+    )]
+    pub(crate) discover: Vec<super::Discover>,
     /// File containing the cluster secret shared by all members.
     ///
     /// While you rotate the secret, list both secrets, one per line, with the new one first.

@@ -1,6 +1,6 @@
 //! Forms a cluster from the user's settings: starts a node and, on a seed, a server.
 //!
-//! A member **founds** the cluster if it names no other seed, or itself as the first one. It then runs the cluster's server,
+//! A member **founds** the cluster if it names no other seed, or itself as the first one while no other seed is a founder. It then runs the cluster's server,
 //! which needs the feature `seed`. All others join by any of the seeds that they name. With that feature each member that has a
 //! port is a seed too. A member that names neither seed nor port joins the seed at the default port of its machine, if there is one.
 //!
@@ -194,7 +194,7 @@ impl Builder {
         self
     }
 
-    /// Founds or joins the cluster, and returns when this member knows the others and can send to them. If none of them is
+    /// Founds or joins the cluster, and returns when this member knows the others, has their shared state, and can send to them. If none of them is
     /// reachable, it returns after ten seconds and keeps trying in the background.
     ///
     /// # Errors
@@ -207,7 +207,7 @@ impl Builder {
         let cluster = match seeds.first() {
             None if !self.has_sources => self.start_without_seed(ip, secrets).await,
             Some(first) if is_same_name(first.name.as_str(), &self.name) => {
-                self.found(ip, first.port, secrets).await
+                self.start_as_first_seed(ip, &seeds, secrets).await
             }
             _ => self.join(ip, &seeds, &secrets).await,
         }?;
@@ -306,7 +306,12 @@ impl Builder {
 
     #[cfg(not(feature = "seed"))]
     #[allow(clippy::unused_async, reason = "matches the signature used when the feature is enabled")]
-    async fn found(self, _: IpAddr, _: u16, _: Vec<ClusterSecret>) -> Result<Cluster, StartError> {
+    async fn start_as_first_seed(
+        self,
+        _: IpAddr,
+        _: &[SeedAddr],
+        _: Vec<ClusterSecret>,
+    ) -> Result<Cluster, StartError> {
         Err(StartError::NoSeed)
     }
 

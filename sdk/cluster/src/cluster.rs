@@ -174,6 +174,15 @@ impl Cluster {
         Ok(Self(Arc::new(member)))
     }
 
+    /// Keeps checking whether one of these seeds is a founder too.
+    #[cfg(feature = "seed")]
+    pub(crate) fn watch_for_founders(&self, listed: crate::founders::ListedSeeds) {
+        if let Some(server) = &self.0.server {
+            let watching = listed.watch(server.fingerprint.clone(), Arc::downgrade(&self.0.health));
+            self.0.core.tasks.spawn("founders", watching);
+        }
+    }
+
     pub(crate) fn core(&self) -> &Arc<Core> {
         &self.0.core
     }
@@ -196,7 +205,7 @@ impl Cluster {
     }
 
     /// Waits until another member has told this one who is in the cluster, or until it is clear that there is none. From then on the others
-    /// can be reached by their names. [`Builder::start`](crate::Builder::start) has waited for that.
+    /// can be reached by their names, and the shared state has arrived. [`Builder::start`](crate::Builder::start) has waited for that.
     pub async fn joined(&self) {
         self.0.core.joined().await;
     }
@@ -230,9 +239,10 @@ impl Cluster {
         self.0.secrets.lock().0.first().cloned()
     }
 
-    /// Shuts this member down gracefully. It stops accepting messages, which `/health` reports, and waits up to ten seconds for
-    /// sent messages and running requests. Then it notifies the other members and leaves the server. A seed also stops its
-    /// server.
+    /// Shuts this member down gracefully. It stops accepting messages, which `/health` reports, and
+    /// waits for sent messages, publications and running requests, unless none of them completes
+    /// for ten seconds. Then it notifies the other members and leaves the server. A seed also stops
+    /// its server.
     pub async fn stop(&self) {
         self.say_goodbye().await;
         self.0.core.node.leave().await;

@@ -1,13 +1,13 @@
 //! The core of a member: its node, what it knows of the others, its events and its messages. Every feature takes a [`Core`]; the core
 //! knows no feature.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use meetpoint::tasks::Tasks;
-use meetpoint::{Node, NodeId, PathInfo, ProtocolError};
+use meetpoint::{ConnectionStats, Node, NodeId, PathInfo, ProtocolError};
 use meetpoint_cluster_machine::{Config, Input, MAX_DETAILS, Membership, Profile};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{broadcast, mpsc, oneshot};
@@ -171,6 +171,7 @@ impl Core {
         // The wait is bounded, because a contact that does not answer may not be a member.
         let knows_all = |machine: &Membership| machine.knows_contacts() && machine.quorum_record().is_some();
         let _ = timeout(CONTACTS_TIMEOUT, self.wait_until(knows_all)).await;
+        self.messenger.synchronize().await;
     }
 
     async fn wait_until(&self, is_so: fn(&Membership) -> bool) {
@@ -195,12 +196,13 @@ impl Core {
     }
 
     fn address(&self, member: &NodeId) -> Option<SocketAddr> {
-        self.paths.lock().get(member).map(|path| path.borrow().remote)
+        self.paths.lock().get(member).map(|connection| connection.path().borrow().remote)
     }
 
-    /// The paths to members to whom there is a connection.
-    pub(crate) fn paths(&self) -> HashMap<NodeId, PathInfo> {
-        self.paths.lock().iter().map(|(peer, path)| (*peer, *path.borrow())).collect()
+    /// The connections that carry the probes: with whom, and what they have carried.
+    pub(crate) fn link_stats(&self) -> Vec<(NodeId, PathInfo, ConnectionStats)> {
+        let connections = self.paths.lock();
+        connections.iter().map(|(peer, link)| (*peer, *link.path().borrow(), link.stats())).collect()
     }
 
     /// This member's state while it is joining or leaving, which can differ from what the others see.

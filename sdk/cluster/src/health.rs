@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use meetpoint::{Detour, NodeId};
+use meetpoint::{ConnectionStats, Detour, NodeId};
 use meetpoint_cluster_machine::{Link, LinkHealth, LinkTraffic, listed};
 use parking_lot::Mutex;
 
@@ -54,6 +54,8 @@ pub enum Problem {
     Busy(String),
     /// This machine's clock is wrong.
     Clock(ClockError),
+    /// This member is the founder, but another seed in its list has founded a cluster too.
+    SecondFounder(String),
 }
 
 impl fmt::Display for Problem {
@@ -99,6 +101,11 @@ impl fmt::Display for Problem {
             Self::Suspect(member) => write!(f, "{member} is not responding and may be down"),
             Self::Dead(member) => write!(f, "{member} is down; restart it or remove it"),
             Self::Clock(error) => error.fmt(f),
+            Self::SecondFounder(seed) => write!(
+                f,
+                "there are two clusters, because {seed} is also a founder; list the same seed first on \
+                 all members, and then restart the other founder"
+            ),
             Self::PoorLink { member, health } => write!(
                 f,
                 "poor connection to {member}: p99 round-trip time is {} ms; {} of every 1,000 \
@@ -130,6 +137,8 @@ pub(crate) struct Health {
     links: Mutex<HashMap<NodeId, Link>>,
     detours: Mutex<HashMap<NodeId, Detour>>,
     detours_taken: AtomicU64,
+    /// Another seed that has founded a cluster.
+    pub(crate) second_founder: Mutex<Option<String>>,
     checks: AtomicU64,
     failed: AtomicU64,
 }
@@ -178,20 +187,17 @@ impl Health {
 
     /// Measures all connections once: those of the membership, and those for messages.
     fn measure(&self, core: &Core) {
-        let mut paths = core.paths();
+        let probes = core.link_stats();
         let connections = core.messenger.connection_stats();
-        paths.extend(connections.iter().map(|(peer, path, _)| (*peer, *path)));
+        let paths: HashMap<_, _> =
+            probes.iter().chain(&connections).map(|(peer, path, _)| (*peer, *path)).collect();
         let detours = paths.iter().filter_map(|(peer, path)| Some((*peer, path.detour?)));
         self.set_detours(detours.collect());
         let mut measured: HashMap<NodeId, (Duration, LinkTraffic)> =
             paths.iter().map(|(peer, path)| (*peer, (path.rtt, LinkTraffic::default()))).collect();
         let (now, mut links) = (Instant::now(), self.links.lock());
         for (peer, path, stats) in connections {
-            let carried = LinkTraffic {
-                packets: stats.sent_packets,
-                lost: stats.lost_packets,
-                bytes: stats.sent_bytes + stats.received_bytes,
-            };
+            let carried = traffic(&stats);
             let is_idle = links.get(&peer).is_some_and(|link| link.is_idle(carried));
             measured.insert(peer, (if is_idle { path.rtt } else { stats.rtt }, carried));
         }
@@ -199,6 +205,17 @@ impl Health {
         for (peer, (round_trip, carried)) in measured {
             links.entry(peer).or_default().measured(now, round_trip, carried);
         }
+        for (peer, _, stats) in probes {
+            links.entry(peer).or_default().probed(traffic(&stats));
+        }
+    }
+}
+
+const fn traffic(stats: &ConnectionStats) -> LinkTraffic {
+    LinkTraffic {
+        packets: stats.sent_packets,
+        lost: stats.lost_packets,
+        bytes: stats.sent_bytes + stats.received_bytes,
     }
 }
 

@@ -45,6 +45,8 @@ mod details;
 mod driver;
 mod error;
 mod event;
+#[cfg(feature = "seed")]
+mod founders;
 mod health;
 #[cfg(feature = "http")]
 mod http;

@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint::tasks::Tasks;
-use meetpoint::{ConnectError, Connection, HandshakeError, NodeId, PathInfo, Protocol};
+use meetpoint::{ConnectError, Connection, HandshakeError, NodeId, Protocol};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use crate::access::shares_membership;
 
-/// The paths to members with whom there is a connection.
-pub(crate) type Paths = Arc<Mutex<HashMap<NodeId, watch::Receiver<PathInfo>>>>;
+/// The connection that is in use for each member.
+pub(crate) type Paths = Arc<Mutex<HashMap<NodeId, Connection>>>;
 
 /// Frames that may wait for a connection. Few, because late frames are of little use.
 const MAX_WAITING: usize = 16;
@@ -132,7 +132,6 @@ impl Links {
         self.numbers += 1;
         let number = self.numbers;
         self.read(connection.clone(), number);
-        self.paths.lock().insert(peer, connection.path());
         let preferred = if self.own < peer { Side::Ours } else { Side::Theirs };
         match self.links.remove(&peer) {
             Some(former @ Link::Open { side: former_side, heard, .. })
@@ -148,6 +147,7 @@ impl Links {
             }
             _ => {}
         }
+        self.paths.lock().insert(peer, connection.clone());
         self.links.insert(peer, Link::Open { connection, side, number, used: now, heard: now });
     }
 
@@ -158,7 +158,7 @@ impl Links {
         if *number == on {
             *heard = now;
         } else if now >= *heard + QUIET_TIMEOUT {
-            self.paths.lock().insert(peer, from.path());
+            self.paths.lock().insert(peer, from.clone());
             (*connection, *number, *heard) = (from, on, now);
         }
     }
@@ -199,6 +199,13 @@ impl Links {
             Link::Resting(until) => now < *until,
             Link::Open { .. } | Link::Opening(_) => true,
         });
+    }
+}
+
+impl Drop for Links {
+    fn drop(&mut self) {
+        // The program's handles must not keep the connections open.
+        self.paths.lock().clear();
     }
 }
 

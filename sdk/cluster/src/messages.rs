@@ -42,7 +42,7 @@ use meetpoint_cluster_machine::{Inbox, Member as MemberRecord, Standing};
 use meetpoint_proto::NodeName;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::event::Event;
 use crate::member::Member;
@@ -66,7 +66,7 @@ pub(crate) use message::{from_bytes, to_bytes};
 pub use names::NameInUse;
 use names::Names;
 use rules::Rules;
-use sender::{Outgoing, Sender};
+use sender::{Outgoing, Reservation, Sender};
 use trace::Trace;
 pub use transfer::{IncomingStream, Streams, TransferError};
 
@@ -74,7 +74,9 @@ pub use transfer::{IncomingStream, Streams, TransferError};
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of messages from all members that wait for the program.
 const MAX_RECEIVED_LEN: usize = 64 << 20;
-/// How long a member that stops waits for what it has begun.
+/// The memory that such a message uses in addition to its payload.
+const RECEIVED_OVERHEAD_LEN: usize = 256;
+/// How long a member that stops waits without completing any of its remaining work.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between two checks whether a drain is complete.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -82,9 +84,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The inbox of one lane of a peer. It outlives the lane's streams.
 type SharedInbox = Arc<Mutex<Inbox>>;
 
-/// A guard for work that a stopping member waits for: messages, answers, streams. Its clones are the count. Gossip has none, because others
-/// repair it.
-type DrainGuard = Arc<()>;
+/// A guard for work that a stopping member waits for: messages, answers, streams. Its clones are the count. Gossip has one only
+/// at its publisher, because other members repair the rest.
+pub(crate) type DrainGuard = Arc<()>;
 
 /// The messages of one member. Clones are the same.
 #[derive(Debug, Clone)]
@@ -132,7 +134,7 @@ impl Messenger {
             connections: Connections::new(node)?,
             senders: Mutex::default(),
             inboxes: Mutex::default(),
-            mailboxes: Names::new(mailbox::MAX_WAITING),
+            mailboxes: Names::new(MAX_RECEIVED_LEN / RECEIVED_OVERHEAD_LEN),
             streams: Names::new(transfer::MAX_WAITING),
             rules: Rules::default(),
             counters: Counters::default(),
@@ -161,13 +163,24 @@ impl Messenger {
         self.0.is_leaving.store(true, Relaxed);
         self.0.mailboxes.stop_waiting();
         self.0.streams.stop_waiting();
-        let drained = async {
-            while Arc::strong_count(&self.0.drain_guard) > 1 {
-                sleep(POLL_INTERVAL).await;
+
+        let remaining = || Arc::strong_count(&self.0.drain_guard) - 1;
+        let mut fewest = remaining();
+        let mut progress_at = Instant::now();
+        while fewest > 0 {
+            if progress_at.elapsed() >= DRAIN_TIMEOUT {
+                return tracing::warn!(
+                    count = fewest,
+                    "stopping although messages or responses have not been confirmed for {DRAIN_TIMEOUT:?}"
+                );
             }
-        };
-        // Messages that are left then are lost.
-        let _ = timeout(DRAIN_TIMEOUT, drained).await;
+
+            sleep(POLL_INTERVAL).await;
+            if remaining() < fewest {
+                fewest = remaining();
+                progress_at = Instant::now();
+            }
+        }
     }
 
     pub(crate) fn is_leaving(&self) -> bool {
@@ -175,7 +188,7 @@ impl Messenger {
     }
 
     /// A guard that delays [`Messenger::drain`] as long as it is held.
-    fn drain_guard(&self) -> DrainGuard {
+    pub(crate) fn drain_guard(&self) -> DrainGuard {
         self.0.drain_guard.clone()
     }
 
@@ -310,7 +323,8 @@ impl Messenger {
 
     /// Waits for room among the messages that wait for the program.
     async fn room_for(&self, len: usize) -> Option<OwnedSemaphorePermit> {
-        self.0.room.clone().acquire_many_owned(len.min(MAX_RECEIVED_LEN) as u32).await.ok()
+        let cost = (len + RECEIVED_OVERHEAD_LEN).min(MAX_RECEIVED_LEN);
+        self.0.room.clone().acquire_many_owned(cost as u32).await.ok()
     }
 
     /// Fails if this member has ended.
@@ -369,15 +383,22 @@ impl Messenger {
         }
     }
 
-    /// Sends a neighbour gossip about topics or shared state. It is dropped if the queue is full, because both protocols repair
-    /// losses.
-    pub(crate) fn gossip(&self, to: NodeId, payload: Bytes) {
-        let sender = self.sender(to, Lane { priority: Priority::Normal, is_inner: true });
-        if let Some(room) = sender.try_reserve(payload.len()) {
-            let head = frame::head(&Head::Gossip, &[]);
-            let (_room, _drain_guard) = (Some(room), None);
-            sender.push(self, Outgoing { head, payload, request: None, done: None, _room, _drain_guard });
-        }
+    /// Sends a neighbour gossip about topics or shared state. `is_own` makes a stop wait for it.
+    fn gossip(&self, to: NodeId, payload: Bytes, charge: gossip::Charge, is_own: bool) {
+        let message = Outgoing {
+            head: frame::head(&Head::Gossip, &[]),
+            payload,
+            request: None,
+            done: None,
+            _room: Some(Reservation::Gossip { _charge: charge }),
+            _drain_guard: is_own.then(|| self.drain_guard()),
+        };
+        self.sender(to, Lane { priority: Priority::Normal, is_inner: true }).push(self, message);
+    }
+
+    /// Waits until this member has the shared state of another one.
+    pub(crate) async fn synchronize(&self) {
+        self.topics().synchronize(self).await;
     }
 
     fn topics(&self) -> &Gossip {
@@ -395,10 +416,10 @@ impl Messenger {
     }
 
     /// Sends a message to all members that have subscribed to the topic.
-    pub(crate) fn publish(&self, topic: &str, payload: Bytes) -> Result<(), NotSent> {
+    pub(crate) async fn publish(&self, topic: &str, payload: Bytes) -> Result<(), NotSent> {
         check(topic, &payload)?;
         self.check_running()?;
-        self.topics().publish(self, topic, payload);
+        self.topics().publish(self, topic, payload).await;
         Ok(())
     }
 
@@ -431,7 +452,7 @@ impl Messenger {
         }
         let Message { name, payload, priority, .. } = message;
         let sender = self.sender(to, Lane { priority, is_inner: false });
-        let room = Some(sender.try_reserve(payload.len()).ok_or(NotSent::Full)?);
+        let room = Some(sender.try_reserve(&name, payload.len()).ok_or(NotSent::Full)?);
         let head = frame::head(&Head::Message { name }, &[]);
         let _drain_guard = Some(self.drain_guard());
         sender.push(self, Outgoing { head, payload, request: None, done: None, _room: room, _drain_guard });
@@ -450,6 +471,8 @@ impl Messenger {
             return self.send_to_own(message, request).await.map_err(|error| self.with_task_failure(error));
         }
         let Message { name, payload, priority, key, .. } = message;
+        let sender = self.sender(to, Lane { priority, is_inner: false });
+        let room = sender.reserve(&name, payload.len()).await;
         let head = match request {
             Some((id, within)) => {
                 let within_ms = within.as_millis().min(u32::MAX.into()) as u32;
@@ -457,8 +480,6 @@ impl Messenger {
             }
             None => Head::Message { name },
         };
-        let sender = self.sender(to, Lane { priority, is_inner: false });
-        let room = sender.reserve(payload.len()).await;
         let (done, outcome) = oneshot::channel();
         let trace = if request.is_some() { Trace::current() } else { Trace::default() };
         let head = frame::head(&head, trace.as_bytes());

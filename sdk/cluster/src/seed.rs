@@ -38,6 +38,20 @@ pub(crate) struct Settings {
     pub(crate) flags: Vec<String>,
 }
 
+impl Settings {
+    /// Returns whether the member with this name has founded a cluster before, and kept its data.
+    pub(crate) fn has_registry(&self, name: &str) -> bool {
+        !matches!(self.data, Data::Temporary) && meetpoint_server::has_registry(&self.directory(name))
+    }
+
+    fn directory(&self, name: &str) -> PathBuf {
+        match &self.data {
+            Data::Folder(directory) => directory.clone(),
+            Data::Default | Data::Temporary => PathBuf::from(format!("meetpoint-{name}")),
+        }
+    }
+}
+
 /// Where the registry is kept.
 #[derive(Debug, Clone, Default)]
 pub(crate) enum Data {
@@ -63,6 +77,7 @@ pub(crate) struct Home<'a> {
 pub(crate) struct Server {
     name: String,
     addr: SocketAddr,
+    pub(crate) fingerprint: String,
     join_token: Option<String>,
     awaits_others: bool,
     secrets: ClusterSecrets,
@@ -119,6 +134,7 @@ impl Server {
         let addr = SocketAddr::new(ip, info.http.port());
         let join_token =
             info.join_token.as_ref().filter(|_| secrets.is_empty()).map(|token| token.reveal().to_owned());
+        let fingerprint = info.fingerprint.to_string();
         let stop = CancellationToken::new();
         let running = server.run(stop.clone());
         let task = tokio::spawn(async move {
@@ -133,6 +149,7 @@ impl Server {
         Ok(Self {
             name: name.to_owned(),
             addr,
+            fingerprint,
             join_token,
             awaits_others,
             secrets: known,
@@ -207,11 +224,7 @@ fn flags(
     settings: &Settings,
     temporary: Option<&TempDir>,
 ) -> Vec<String> {
-    let data = match (&settings.data, temporary) {
-        (_, Some(temporary)) => temporary.path().join("data"),
-        (Data::Folder(folder), None) => folder.clone(),
-        (Data::Default | Data::Temporary, None) => PathBuf::from(format!("meetpoint-{name}")),
-    };
+    let data = temporary.map_or_else(|| settings.directory(name), |temporary| temporary.path().join("data"));
     let addr_text = addr.to_string();
     // HTTP has the TCP port.
     let mut flags: Vec<String> =

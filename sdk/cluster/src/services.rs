@@ -85,6 +85,8 @@ pub(crate) struct Services {
     silent: watch::Sender<BTreeSet<NodeId>>,
     /// Keys that several members share, and until when.
     hotspots: RwLock<HashMap<(String, Bytes), (u8, Instant)>>,
+    /// For each key, the calls that went to other members since its owner got one.
+    spilled: Mutex<HashMap<(String, Bytes), u8>>,
     routers: RwLock<HashMap<String, Arc<Router>>>,
     histories: Histories,
     strategy: RwLock<Arc<Strategy>>,
@@ -141,6 +143,28 @@ impl Services {
         }
         let known = hotspots.get(&(service.to_owned(), key.clone()));
         known.filter(|(_, until)| Instant::now() < *until).map_or(1, |(members, _)| *members)
+    }
+
+    /// Returns how many calls with this key the next one stands for. The key's owner detects a hot
+    /// key, so it must also count the calls that have spilled over to other members.
+    fn weigh(&self, service: &str, key: &Bytes, is_for_owner: bool) -> u8 {
+        let mut spilled = self.spilled.lock();
+        if is_for_owner && spilled.is_empty() {
+            return 1;
+        }
+
+        let entry = (service.to_owned(), key.clone());
+        if is_for_owner {
+            return spilled.remove(&entry).unwrap_or(0).saturating_add(1);
+        }
+
+        // A hot key is counted again within milliseconds, so this mostly forgets rare ones.
+        if spilled.len() >= MAX_HOTSPOTS {
+            spilled.clear();
+        }
+        let count = spilled.entry(entry).or_default();
+        *count = count.saturating_add(1);
+        1
     }
 
     /// Notes that a member wants the calls with this key shared by so many members.

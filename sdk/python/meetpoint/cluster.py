@@ -26,6 +26,7 @@ from .errors import (
     OutcomeUnknown,
     QuorumError,
     RequestError,
+    RestartError,
     SendError,
     SessionError,
     TransactionError,
@@ -85,6 +86,7 @@ __all__ = [
     "Received",
     "Rejected",
     "RequestError",
+    "RestartError",
     "SendError",
     "SessionError",
     "Sessions",
@@ -111,6 +113,10 @@ class Cluster:
     founds the cluster, and keeps the registry in the folder `data`. `secret` is that of all members; two while one replaces
     the other, the newer one first.
 
+    `seeds_of` finds the servers in the SRV records of a domain, and `mdns` finds those that announce
+    themselves on the LAN. A crashed member is declared dead after `heartbeat_misses` (7) times
+    `heartbeat_interval` (1 second), which should be the same on all members.
+
     If the member shuts down without a call to `stop`, loops over its messages, topics and shared
     state raise NodeEnded. For handlers, that error goes to the event loop's exception handler.
     """
@@ -128,6 +134,10 @@ class Cluster:
         data: str | os.PathLike[str] | None = None,
         temporary_data: bool = False,
         key_file: str | os.PathLike[str] | None = None,
+        seeds_of: Texts = (),
+        mdns: bool = False,
+        heartbeat_interval: float | None = None,
+        heartbeat_misses: int | None = None,
     ) -> None:
         require_full_build("Cluster")
 
@@ -147,7 +157,7 @@ class Cluster:
         return self
 
     async def stop(self) -> None:
-        """Ends this member in order: what it has begun gets ten seconds, and the others know at once."""
+        """Ends this member in order: it waits until none of its messages has completed for ten seconds, and notifies the others."""
         endpoint = self.node._endpoint
         try:
             await endpoint.flush()
@@ -199,6 +209,47 @@ class Cluster:
         `rule` is `majority`, `members NUMBER`, `with MEMBER` or `always`. Raises QuorumError.
         """
         await self._native.set_quorum(rule)
+
+    def health_check(self) -> list[str]:
+        """Returns a description of each problem that this member sees, or an empty list."""
+        problems: list[str] = self._native.health_check()
+        return problems
+
+    def metrics(self) -> str:
+        """Returns this member's metrics in the text format of Prometheus."""
+        metrics: str = self._native.metrics()
+        return metrics
+
+    async def serve_health(self, address: str) -> str:
+        """Serves `/health` and `/metrics` at `HOST:PORT` in the background, and returns the bound address."""
+        bound: str = await self._native.serve_health(address)
+        return bound
+
+    async def ending_requested(self) -> str:
+        """Waits until another member asks this program to exit, and returns `restart` or `leave`.
+
+        Then call `stop` and exit. A program that does not wait here cannot take part in a rolling restart.
+        """
+        ending: str = await self._native.ending_requested()
+        return ending
+
+    async def rolling_restart(
+        self, *, max_unavailable: int = 1, delay: float = 0.0, only: str | None = None, patience: float = 120.0
+    ) -> None:
+        """Restarts the members in turn, and this one last. Raises RestartError.
+
+        `only` selects members by their metadata, such as `role=worker`. Each member has `patience`
+        seconds to return, and the next one is restarted `delay` seconds later.
+        """
+        await self._native.rolling_restart(max_unavailable, delay, only, patience)
+
+    def set_routing_strategy(self, strategy: str) -> None:
+        """Sets how `call` chooses a member.
+
+        The strategies are `adaptive` (the default), `round_robin`, `least_connections`, `two_choices`,
+        `weighted` and `locality`.
+        """
+        self._native.set_routing_strategy(strategy)
 
     def watch(self) -> AsyncIterator[Event]:
         """The events from now on. They end with this member."""
@@ -280,7 +331,10 @@ class Cluster:
         return answer
 
     async def publish(self, topic: str, payload: Payload) -> None:
-        """Sends a message to all members whose programs have subscribed to the topic, this one's included."""
+        """Sends a message to all members whose programs have subscribed to the topic, this one's included.
+
+        This waits while the network is too slow for the messages that were published before.
+        """
         await self._native.publish(topic, payload_bytes(payload))
 
     async def subscribe(self, topic: str) -> Subscription[TopicMessage]:

@@ -172,6 +172,10 @@ class QuorumError(Error):
     """The quorum rule was not changed, or not all members have confirmed the change yet. The text says which."""
 
 
+class RestartError(Error):
+    """A rolling restart has stopped. The members that were not asked to restart keep running."""
+
+
 class SessionError(Error):
     """No member has answered for the session, or there is no room for it. What was to be stored may be."""
 

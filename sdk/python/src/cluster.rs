@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meetpoint_bindings::{self as bindings, runtime};
-use meetpoint_cluster::{Call, Details, Message, Received};
+use meetpoint_cluster::{Call, Details, Ending, Message, Received, Strategy};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use serde_json::Value;
@@ -50,6 +50,24 @@ fn message(name: &str, payload: &[u8], priority: &str) -> Result<Message, Except
     let priority = serde_json::from_value(Value::from(priority));
     let priority = priority.map_err(|error| Exception::new("ArgumentError", error))?;
     Ok(Message::new(name, Bytes::copy_from_slice(payload)).priority(priority))
+}
+
+fn strategy(name: &str) -> Result<Strategy, Exception> {
+    match name {
+        "adaptive" => Ok(Strategy::Adaptive),
+        "round_robin" => Ok(Strategy::RoundRobin),
+        "least_connections" => Ok(Strategy::LeastConnections),
+        "two_choices" => Ok(Strategy::TwoChoices),
+        "weighted" => Ok(Strategy::Weighted),
+        "locality" => Ok(Strategy::Locality),
+        _ => Err(Exception::new(
+            "ArgumentError",
+            format_args!(
+                "unknown routing strategy {name:?}: expected adaptive, round_robin, least_connections, \
+                 two_choices, weighted or locality"
+            ),
+        )),
+    }
 }
 
 /// The seconds for which the servers keep a message, and its id.
@@ -126,6 +144,53 @@ impl Cluster {
             cluster.stop().await;
             Ok(())
         })
+    }
+
+    fn health_check(&self) -> Vec<String> {
+        self.0.health_check().iter().map(ToString::to_string).collect()
+    }
+
+    fn metrics(&self) -> String {
+        self.0.metrics()
+    }
+
+    fn serve_health<'py>(&self, py: Python<'py>, address: String) -> PyResult<Bound<'py, PyAny>> {
+        self.0.future(py, |cluster| async move {
+            match cluster.serve_health(address.as_str()).await {
+                Ok(bound) => Ok(bound.to_string()),
+                Err(error) => {
+                    Err(Exception::new("StartError", format_args!("failed to listen on {address}: {error}")))
+                }
+            }
+        })
+    }
+
+    fn ending_requested<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        self.0.future(py, |cluster| async move {
+            Ok(if cluster.ending_requested().await? == Ending::Restart { "restart" } else { "leave" })
+        })
+    }
+
+    fn rolling_restart<'py>(
+        &self,
+        py: Python<'py>,
+        max_unavailable: usize,
+        delay: f64,
+        only: Option<&str>,
+        patience: f64,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let mut restart = self.0.rolling_restart().max_unavailable(max_unavailable);
+        restart = restart.delay(duration(py, delay)?).patience(duration(py, patience)?);
+        if let Some(tag) = only {
+            restart = restart.only(tag);
+        }
+
+        future_or_exception(py, async move { Ok(restart.run(|_| {}).await?) })
+    }
+
+    fn set_routing_strategy(&self, py: Python<'_>, name: &str) -> PyResult<()> {
+        self.0.set_routing_strategy(strategy(name).map_err(|error| exception(py, error))?);
+        Ok(())
     }
 
     fn send<'py>(

@@ -26,6 +26,7 @@ from meetpoint.cluster import (
     QuorumRule,
     Received,
     RequestError,
+    RestartError,
     TopicMessage,
     TransactionError,
     Updated,
@@ -91,6 +92,30 @@ class Members(unittest.IsolatedAsyncioTestCase):
         for sending in (self.bob.send("alice", "x", b""), self.bob.publish("x", b"")):
             with self.assertRaisesRegex(NotSent, "has left"):
                 await sending
+
+    async def test_health_and_metrics(self) -> None:
+        self.assertIn('meetpoint_cluster_members{state="alive"} 2', self.alice.metrics())
+        self.assertIsInstance(self.alice.health_check(), list)
+
+        host, port = (await self.alice.serve_health("127.0.0.1:0")).split(":")
+        reader, writer = await asyncio.open_connection(host, port)
+        writer.write(b"GET /metrics HTTP/1.1\r\nHost: member\r\n\r\n")
+        self.assertIn(b" 200 ", await soon(reader.readline()))
+        writer.close()
+
+    async def test_a_rolling_restart_asks_the_program_to_exit(self) -> None:
+        requested = asyncio.ensure_future(self.bob.ending_requested())
+        restart = asyncio.ensure_future(self.alice.rolling_restart(patience=1))
+        self.assertEqual(await soon(requested), "restart")
+
+        with self.assertRaisesRegex(RestartError, "bob"):
+            await soon(restart)
+
+    async def test_routing_strategies_are_selected_by_name(self) -> None:
+        for strategy in ("round_robin", "least_connections", "two_choices", "weighted", "locality", "adaptive"):
+            self.alice.set_routing_strategy(strategy)
+        with self.assertRaisesRegex(ValueError, "round_robin"):
+            self.alice.set_routing_strategy("fastest")
 
     async def test_the_quorum_rule_is_changed(self) -> None:
         seen = self.bob.watch()

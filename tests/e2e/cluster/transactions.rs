@@ -154,6 +154,12 @@ async fn transaction_is_atomic_whichever_member_crashes() {
     assert_eq!(bank.balances().await, [990, 10]);
     let twice = cid.transaction().add("ada", "account", "1").add("ada", "account", "2").commit().await;
     assert!(matches!(twice, Err(TransactionError::Twice { .. })));
+    for member in members.iter().flatten() {
+        let metrics = member.metrics();
+        let recoveries =
+            metrics.lines().find(|line| line.starts_with("meetpoint_cluster_transaction_recoveries"));
+        assert!(recoveries.unwrap().ends_with(" 0"), "nothing has failed so far: {recoveries:?}");
+    }
 
     for victim in 0..3 {
         for (account, step) in

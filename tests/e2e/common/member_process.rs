@@ -4,13 +4,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use meetpoint_cluster::{Builder, Config, Event};
+use meetpoint_cluster::{Builder, Cluster, Config, Event, Received};
 use meetpoint_lab::Process;
 use meetpoint_test_support::binary::STEP_TIMEOUT;
 
 pub(crate) const SECRET: &str = "mps1aqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcifdgi";
 /// Variable with the member's data folder. It is set only in processes that [`start`] has started.
 const DATA_VARIABLE: &str = "MEMBER_DATA";
+/// Variable with `RACK,CAPACITY`. If it is set, the member offers the service `who`.
+pub(crate) const SERVICE_VARIABLE: &str = "MEMBER_SERVICE";
 
 /// Heartbeats that detect a crash quickly, but tolerate a busy machine.
 pub(crate) fn config() -> Config {
@@ -25,6 +27,10 @@ async fn member() {
     let data = PathBuf::from(data).join(std::env::var("NODE_NAME").expect("a name"));
     let cluster = Builder::from_env().expect("settings").data(data).config(config()).start().await;
     let cluster = cluster.unwrap_or_else(|error| panic!("{error}"));
+    if let Ok(details) = std::env::var(SERVICE_VARIABLE) {
+        offer_service(&cluster, &details).await;
+    }
+
     // The line break ends the line that the test harness has begun.
     println!("\nmember");
     let mut watch = cluster.watch();
@@ -37,6 +43,24 @@ async fn member() {
             _ => {}
         }
     }
+}
+
+/// Responds with the member's name, except that a call with the payload `hold` never completes.
+async fn offer_service(cluster: &Cluster, details: &str) {
+    let (rack, capacity) = details.split_once(',').expect("a rack and a capacity");
+    let described = cluster.describe(|details| {
+        details.datacenter = Some("main".to_owned());
+        details.rack = Some(rack.to_owned());
+        details.capacity = capacity.parse().ok();
+    });
+    described.await.expect("it is short");
+
+    let name = cluster.node().name().to_owned();
+    let handler = move |call: Received| {
+        let name = name.clone();
+        async move { if call.payload == "hold" { std::future::pending().await } else { name } }
+    };
+    cluster.service("who").serve(handler).await.expect("it is offered");
 }
 
 /// This test's own program, to be given to [`start`].

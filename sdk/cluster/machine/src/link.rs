@@ -13,6 +13,12 @@ const POOR_SCORE: u8 = 30;
 const RECOVERY_ROUND_TRIPS: usize = 4;
 /// Fewer packets than this hardly renew QUIC's estimate of the round trip: each counts for an eighth (RFC 9002, section 5.3).
 const IDLE_PACKETS: u64 = 16;
+/// The loss is that of the newest measurements which together have this many packets.
+const LOSS_WINDOW_PACKETS: u64 = 100;
+/// An idle link is judged by at most this many counts, which cover two minutes.
+const MAX_LOSS_COUNTS: usize = 48;
+/// With fewer packets, a single loss would make a link look useless.
+const MIN_LOSS_PACKETS: u64 = 20;
 
 /// The traffic of a connection since it was opened.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -33,7 +39,7 @@ pub struct LinkHealth {
     pub average: Duration,
     /// The 99th percentile of those round trips.
     pub p99: Duration,
-    /// Packets lost per 1,000, in the last five seconds.
+    /// Packets lost per 1,000, in the last five seconds, or in up to two minutes on an idle link.
     pub lost_per_mille: u16,
     /// Bytes a second in both directions, in the last five seconds.
     pub bytes_per_second: u64,
@@ -46,7 +52,9 @@ pub struct LinkHealth {
 pub struct Link {
     round_trips: VecDeque<Duration>,
     last: Option<(Instant, LinkTraffic)>,
-    loss: f64,
+    last_probes: LinkTraffic,
+    /// The packets that were sent and lost between measurements, newest first.
+    losses: VecDeque<(u64, u64)>,
     bytes_per_second: u64,
 }
 
@@ -61,12 +69,19 @@ impl Link {
         let since =
             self.last.filter(|(_, last)| last.packets <= carried.packets && last.bytes <= carried.bytes);
         if let Some((at, last)) = since {
-            let packets = (carried.packets - last.packets).max(1) as f64;
-            self.loss = (carried.lost.saturating_sub(last.lost) as f64 / packets).min(1.0);
+            self.count_losses(last, carried);
             let passed = now.saturating_duration_since(at).as_secs_f64().max(f64::EPSILON);
             self.bytes_per_second = ((carried.bytes - last.bytes) as f64 / passed) as u64;
         }
         self.last = Some((now, carried));
+    }
+
+    /// Adds the losses of the connection that carries the probes, which is never idle.
+    pub fn probed(&mut self, carried: LinkTraffic) {
+        let last = std::mem::replace(&mut self.last_probes, carried);
+        if last.packets <= carried.packets {
+            self.count_losses(last, carried);
+        }
     }
 
     /// Whether so little was sent since the last measurement that the connection's own estimate of the round trip is an old one.
@@ -85,7 +100,7 @@ impl Link {
         Some(LinkHealth {
             average,
             p99,
-            lost_per_mille: (self.loss * 1_000.0) as u16,
+            lost_per_mille: (self.loss() * 1_000.0) as u16,
             bytes_per_second: self.bytes_per_second,
             score: self.score(p99),
         })
@@ -99,9 +114,28 @@ impl Link {
             && self.health().is_some_and(|health| health.score < POOR_SCORE)
     }
 
+    fn count_losses(&mut self, before: LinkTraffic, after: LinkTraffic) {
+        self.losses.truncate(MAX_LOSS_COUNTS - 1);
+        self.losses.push_front((after.packets - before.packets, after.lost.saturating_sub(before.lost)));
+    }
+
+    fn loss(&self) -> f64 {
+        let mut packets = 0;
+        let mut lost = 0;
+        for count in &self.losses {
+            packets += count.0;
+            lost += count.1;
+            if packets >= LOSS_WINDOW_PACKETS {
+                break;
+            }
+        }
+
+        (lost as f64 / packets.max(MIN_LOSS_PACKETS) as f64).min(1.0)
+    }
+
     fn score(&self, round_trip: Duration) -> u8 {
         let speed = HALF_SCORE_ROUND_TRIP.as_secs_f64() / (HALF_SCORE_ROUND_TRIP + round_trip).as_secs_f64();
-        (100.0 * speed * (1.0 - self.loss).powi(8)).round() as u8
+        (100.0 * speed * (1.0 - self.loss()).powi(8)).round() as u8
     }
 }
 
@@ -126,6 +160,16 @@ mod tests {
         // The connection was reopened.
         link.measured(begun + Duration::from_secs(1_001), Duration::from_millis(100), LinkTraffic::default());
         assert_eq!(link.health(), Some(health));
+    }
+
+    #[test]
+    fn loss_of_an_idle_link_is_that_of_its_probes() {
+        let mut link = Link::default();
+        for round in 1..=30 {
+            link.measured(start_of_time(), Duration::from_millis(1), LinkTraffic::default());
+            link.probed(LinkTraffic { packets: 5 * round, lost: round / 2, bytes: 0 });
+        }
+        assert_eq!(link.health().map(|health| health.lost_per_mille), Some(100));
     }
 
     #[test]

@@ -87,6 +87,13 @@ impl Router {
         chosen.or_else(|| self.targets.iter().find(|target| !tried.contains(&target.id)).cloned())
     }
 
+    /// Returns the member that gets the calls with this key unless it is busy or failing.
+    #[must_use]
+    pub fn owner(&self, key: &[u8]) -> Option<NodeId> {
+        let key = hash(key);
+        self.targets.iter().max_by_key(|target| rank(target.name, key)).map(|target| target.id)
+    }
+
     /// The weight that [`Strategy::Adaptive`] has learned for a member. `None` if it does not offer the service, or nothing is known.
     #[must_use]
     pub fn assess(&self, now: Instant, member: &NodeId) -> Option<Assessment> {

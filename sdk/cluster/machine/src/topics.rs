@@ -13,6 +13,8 @@
 //!
 //! Deliberately absent: subscriptions, and connections.
 
+mod seen;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
@@ -20,25 +22,39 @@ use bytes::Bytes;
 use meetpoint_proto::{NodeId, Timers};
 use serde::{Deserialize, Serialize};
 
+use seen::Seen;
+
 /// How long a message may take after its id, before a neighbour is asked for it: a tree is slower than a direct link.
 const GRAFT_TIMEOUT: Duration = Duration::from_millis(300);
-/// Ids remembered, so that a message is delivered once.
-const MAX_SEEN_IDS: usize = 16_384;
 /// The most messages cached for neighbours that ask for them, and their total bytes.
 const MAX_CACHED_MESSAGES: usize = 1_024;
 const MAX_CACHED_BYTES: usize = 4 << 20;
 /// Copies that a publisher sends of a new message, besides those for neighbours that had to ask.
 const MAX_PUBLISHER_FAN_OUT: usize = 6;
-/// Announced messages that have not come yet.
+/// Announced messages that have not come yet. Further ones are requested without a delay.
 const MAX_MISSING: usize = 4_096;
 
 /// Names a published message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MessageId {
     /// The member that has published it.
     pub from: NodeId,
     /// A random number that identifies the publisher's process, and the message's sequence number.
     number: (u64, u64),
+}
+
+impl MessageId {
+    const fn publisher(self) -> (NodeId, u64) {
+        (self.from, self.number.0)
+    }
+
+    const fn sequence(self) -> u64 {
+        self.number.1
+    }
+
+    fn successor(self) -> Option<Self> {
+        Some(Self { number: (self.number.0, self.sequence().checked_add(1)?), ..self })
+    }
 }
 
 /// A published message.
@@ -97,8 +113,7 @@ pub struct Topics {
     process: u64,
     published: u64,
     neighbours: BTreeMap<NodeId, Link>,
-    seen: BTreeSet<MessageId>,
-    seen_order: VecDeque<MessageId>,
+    seen: Seen,
     kept: BTreeMap<MessageId, Published>,
     kept_order: VecDeque<MessageId>,
     kept_len: usize,
@@ -117,8 +132,7 @@ impl Topics {
             process,
             published: 0,
             neighbours: BTreeMap::new(),
-            seen: BTreeSet::new(),
-            seen_order: VecDeque::new(),
+            seen: Seen::default(),
             kept: BTreeMap::new(),
             kept_order: VecDeque::new(),
             kept_len: 0,
@@ -136,11 +150,14 @@ impl Topics {
         }
     }
 
-    /// Sends a message to all members.
-    pub fn publish(&mut self, topic: &str, payload: Bytes) {
+    /// Sends a message to all members, and returns it.
+    pub fn publish(&mut self, topic: &str, payload: Bytes) -> Published {
         self.published += 1;
         let id = MessageId { from: self.own, number: (self.process, self.published) };
-        self.spread(Published { id, topic: topic.to_owned(), payload }, None);
+        let message = Published { id, topic: topic.to_owned(), payload };
+
+        self.spread(message.clone(), None);
+        message
     }
 
     /// The newest message of a topic that is remembered.
@@ -149,23 +166,52 @@ impl Topics {
         self.kept_order.iter().rev().filter_map(|id| self.kept.get(id)).find(|message| message.topic == topic)
     }
 
+    /// Returns whether a message has been published here, delivered, or skipped.
+    #[must_use]
+    pub fn has_seen(&self, id: MessageId) -> bool {
+        id.publisher() == (self.own, self.process) || self.seen.contains(id)
+    }
+
+    /// Returns whether a message is still in the cache from which requests are served.
+    #[must_use]
+    pub fn is_cached(&self, id: MessageId) -> bool {
+        self.kept.contains_key(&id)
+    }
+
+    /// Returns whether there are still neighbors to ask for an announced message.
+    #[must_use]
+    pub fn is_missing(&self, id: MessageId) -> bool {
+        self.missing.contains_key(&id)
+    }
+
+    /// Gives up on a message, so that it is never delivered. Returns `false` if it has been seen.
+    pub fn skip(&mut self, now: Instant, id: MessageId) -> bool {
+        if self.has_seen(id) {
+            return false;
+        }
+
+        self.seen.insert(now, id);
+        self.missing.remove(&id);
+        self.timers.set(id, None);
+        true
+    }
+
     /// Handles a neighbour's message.
     pub fn handle(&mut self, now: Instant, from: NodeId, gossip: Gossip) {
         match gossip {
-            Gossip::Message(message) if self.seen.contains(&message.id) => {
+            Gossip::Message(message) if self.has_seen(message.id) => {
                 if self.set(from, Link::Lazy) {
                     self.send(from, Gossip::Prune);
                 }
             }
             Gossip::Message(message) => {
                 self.set(from, Link::Eager);
-                self.missing.remove(&message.id);
-                self.timers.set(message.id, None);
+                self.skip(now, message.id);
                 self.outputs.push_back(Output::Deliver(message.clone()));
                 self.spread(message, Some(from));
             }
             Gossip::Have(ids) => {
-                for id in ids.into_iter().filter(|id| !self.seen.contains(id)).collect::<Vec<_>>() {
+                for id in ids.into_iter().filter(|id| !self.has_seen(*id)).collect::<Vec<_>>() {
                     self.announced(now, from, id);
                 }
             }
@@ -183,6 +229,14 @@ impl Topics {
     /// Asks for messages that were announced and have not come.
     pub fn handle_timeout(&mut self, now: Instant) {
         while let Some(id) = self.timers.pop_due(now) {
+            // While earlier messages keep arriving, this one is probably queued behind them.
+            if let Some(due) = self.seen.progress_before(id).map(|at| at + GRAFT_TIMEOUT)
+                && due > now
+            {
+                self.timers.set(id, Some(due));
+                continue;
+            }
+
             let Some(holders) = self.missing.get_mut(&id) else { continue };
             let Some(holder) = holders.pop_front() else {
                 self.missing.remove(&id);
@@ -221,7 +275,7 @@ impl Topics {
 
     fn announced(&mut self, now: Instant, from: NodeId, id: MessageId) {
         if self.missing.len() >= MAX_MISSING && !self.missing.contains_key(&id) {
-            return;
+            return self.send(from, Gossip::Graft(vec![id]));
         }
         let holders = self.missing.entry(id).or_default();
         if holders.is_empty() && self.timers.get(&id).is_none() {
@@ -250,13 +304,6 @@ impl Topics {
     }
 
     fn remember(&mut self, message: Published) {
-        self.seen.insert(message.id);
-        self.seen_order.push_back(message.id);
-        if self.seen_order.len() > MAX_SEEN_IDS
-            && let Some(oldest) = self.seen_order.pop_front()
-        {
-            self.seen.remove(&oldest);
-        }
         self.kept_len += message.payload.len();
         self.kept_order.push_back(message.id);
         self.kept.insert(message.id, message);
@@ -408,18 +455,56 @@ mod tests {
     }
 
     #[test]
+    fn a_late_copy_is_not_delivered_however_long_the_burst() {
+        let mut topics = Topics::new(id(1), 1);
+        let now = crate::testing::start_of_time();
+        let mut deliveries = |number| {
+            let id = MessageId { from: id(2), number: (1, number) };
+            let message = Published { id, topic: "t".into(), payload: Bytes::new() };
+            topics.handle(now, id.from, Gossip::Message(message));
+            std::iter::from_fn(|| topics.poll_output()).count()
+        };
+
+        // Neighboring messages swap places.
+        assert!((0..40_000).all(|number| deliveries(number ^ 1) == 1));
+        assert!([0, 1, 20_000, 39_999].into_iter().all(|number| deliveries(number) == 0));
+    }
+
+    #[test]
+    fn a_message_is_not_requested_while_its_predecessors_arrive() {
+        let mut topics = Topics::new(id(1), 1);
+        topics.set_neighbours(&BTreeSet::from([id(2), id(3)]));
+        let mut now = crate::testing::start_of_time();
+        let numbered = |number| MessageId { from: id(2), number: (1, number) };
+        topics.handle(now, id(3), Gossip::Have(vec![numbered(100)]));
+
+        let requests = |topics: &mut Topics, now| {
+            topics.handle_timeout(now);
+            let outputs = std::iter::from_fn(|| topics.poll_output());
+            outputs.filter(|output| matches!(output, Output::Send { gossip: Gossip::Graft(_), .. })).count()
+        };
+        for number in 1..10 {
+            now += GRAFT_TIMEOUT / 2;
+            let message = Published { id: numbered(number), topic: "t".into(), payload: Bytes::new() };
+            topics.handle(now, id(2), Gossip::Message(message));
+            assert_eq!(requests(&mut topics, now), 0);
+        }
+        assert_eq!(requests(&mut topics, now + GRAFT_TIMEOUT), 1);
+    }
+
+    #[test]
     fn memory_is_bounded() {
         let mut topics = Topics::new(id(1), 1);
         topics.set_neighbours(&BTreeSet::from([id(1), id(2)]));
         let now = crate::testing::start_of_time();
-        for number in 0..2 * MAX_SEEN_IDS as u64 {
+        for number in (0..4 * seen::MAX_RANGES as u64).step_by(2) {
             let message = MessageId { from: id(3), number: (1, number) };
             topics.handle(now, id(2), Gossip::Have(vec![MessageId { number: (2, number), ..message }]));
             let payload = Bytes::from_static(&[0; 8_192]);
             topics.handle(now, id(2), Gossip::Message(Published { id: message, topic: "t".into(), payload }));
             while topics.poll_output().is_some() {}
         }
-        assert_eq!((topics.seen.len(), topics.seen_order.len()), (MAX_SEEN_IDS, MAX_SEEN_IDS));
+        assert!(topics.seen.len() <= seen::MAX_RANGES);
         assert!(topics.kept.len() <= MAX_CACHED_MESSAGES && topics.kept_len <= MAX_CACHED_BYTES);
         assert_eq!(topics.missing.len(), MAX_MISSING);
     }

@@ -1,9 +1,15 @@
-//! Settings of the server that a seed runs.
+//! Settings of the server that a seed runs, and the decision whether it founds the cluster.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use meetpoint_proto::name::is_same_name;
+use meetpoint_proto::{ClusterNetwork, ClusterSecret, SeedAddr};
+
 use super::Builder;
+use crate::cluster::Cluster;
+use crate::error::StartError;
+use crate::founders::ListedSeeds;
 use crate::seed::Data;
 
 impl Builder {
@@ -30,5 +36,37 @@ impl Builder {
     pub fn server_flags<F: Into<String>>(mut self, flags: impl IntoIterator<Item = F>) -> Self {
         self.server.flags.extend(flags.into_iter().map(Into::into));
         self
+    }
+
+    /// Founds the cluster, unless another seed has done so. A founder that has its data always
+    /// resumes its own cluster.
+    pub(super) async fn start_as_first_seed(
+        self,
+        ip: IpAddr,
+        seeds: &[SeedAddr],
+        secrets: Vec<ClusterSecret>,
+    ) -> Result<Cluster, StartError> {
+        let is_private = self.network.cluster_type == Some(ClusterNetwork::Private);
+        let listed = ListedSeeds { seeds: seeds.to_vec(), is_private };
+
+        if !self.server.has_registry(&self.name)
+            && let Some(founder) = listed.find_founder(None).await
+        {
+            if is_same_name(founder.name.as_str(), &self.name) {
+                return Err(StartError::NameTaken(format!(
+                    "the founder {founder} is already running; give this member another name"
+                )));
+            }
+
+            tracing::warn!(
+                "joining the cluster of {founder} instead of founding a second one; list the same seed \
+                 first on all members"
+            );
+            return self.join(ip, seeds, &secrets).await;
+        }
+
+        let cluster = self.found(ip, seeds[0].port, secrets).await?;
+        cluster.watch_for_founders(listed);
+        Ok(cluster)
     }
 }

@@ -94,6 +94,7 @@ impl Cluster {
         let busy = self.offered_services().into_iter().filter(|service| service.in_flight >= service.limit);
         problems.extend(busy.map(|service| Problem::Busy(service.name)));
         problems.extend(self.core().clock.error().map(Problem::Clock));
+        problems.extend(self.0.health.second_founder.lock().clone().map(Problem::SecondFounder));
         self.0.health.checked(problems.is_empty());
         problems
     }

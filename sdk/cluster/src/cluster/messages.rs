@@ -142,11 +142,13 @@ impl Cluster {
     /// Sends a message to all members whose programs have subscribed to the topic, this one's included. Each gets it once, if the
     /// cluster is not parted; messages of one member may overtake each other.
     ///
+    /// This queues the message, and then waits while even the fastest neighbor is 4 MiB behind. A
+    /// member that falls 16 MiB behind [misses](Subscription::missed) messages.
+    ///
     /// # Errors
     /// [`NotSent`].
-    #[allow(clippy::unused_async, reason = "may need to await in a future release")]
     pub async fn publish(&self, topic: &str, payload: impl Into<Bytes>) -> Result<(), NotSent> {
-        self.messenger().publish(topic, payload.into())
+        self.messenger().publish(topic, payload.into()).await
     }
 
     /// The messages of a topic from now on.

@@ -58,7 +58,7 @@ pub(super) enum Notice {
     Refused { number: u64, refusal: Refusal },
 }
 
-/// The key that a request belongs to, and how many members share it.
+/// The key that a request belongs to, and how many calls with that key it stands for.
 pub(super) type SharedKey = (Bytes, u8);
 
 /// The kind of a message, with what the receiver needs besides the payload.
@@ -72,7 +72,6 @@ pub(super) enum Head {
         id: u64,
         name: String,
         within_ms: u32,
-        /// The key that the request belongs to, and how many members share it.
         key: Option<SharedKey>,
     },
     /// The sender does not want the answer any more.

@@ -1,34 +1,42 @@
-//! Topics and shared state among neighbours: feeds the two machines, and passes their outputs to the program.
+//! Topics and shared state among neighbors: feeds the two machines, and passes their outputs to the
+//! program.
+//!
+//! Each neighbor either receives a message, or is notified that it has missed it. [`backlog`] is the
+//! sender's side of this rule, and [`awaited`] the receiver's. [`state`] compares the shared state.
+
+mod api;
+mod awaited;
+mod backlog;
+mod state;
 
 use std::collections::{BTreeSet, HashMap};
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_util::Stream;
 use meetpoint::NodeId;
 use meetpoint_cluster_machine::{
-    Change, Digest, Gossip as TopicGossip, Published, SharedState, TopicOutput, Topics, WriteError,
+    Change, Digest, Gossip as TopicGossip, MessageId, Published, SharedState, TopicOutput, Topics,
 };
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Notify, broadcast};
+use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::{MissedTickBehavior, interval, sleep_until};
 
 use super::Messenger;
+use super::mailbox::Receipt;
 use crate::clock::Clock;
-use crate::reader::CountingReader;
+use api::{MAX_SUBSCRIBER_LAG, Subscribers};
+pub use api::{State, StateChange, StateChanges, Subscription, TopicMessage};
+use awaited::Awaited;
+use backlog::Backlogs;
+pub(super) use backlog::Charge;
 
 /// The topic of changes to shared state. Programs can't use it, since their topics are not empty.
 const CHANGES: &str = "";
 /// Time between two comparisons of the shared state with a neighbour.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
-/// How many messages of a topic a slow subscriber may lag behind before it misses some.
-const MAX_SUBSCRIBER_LAG: usize = 1_024;
-/// Bytes of changes in one message.
-const MAX_CHANGES_LEN: usize = 256 << 10;
 
 /// A message between neighbours.
 #[derive(Debug, Serialize, Deserialize)]
@@ -42,29 +50,28 @@ enum GossipMessage {
         is_answer: bool,
     },
     Changes(Vec<Change>),
+    /// The sender will not pass this message on. Earlier releases ignore the notification.
+    Dropped {
+        id: MessageId,
+        topic: String,
+    },
 }
-
-/// A message of a topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TopicMessage {
-    /// The key of the member that has published it.
-    pub from: NodeId,
-    /// The payload.
-    pub payload: Bytes,
-}
-
-/// A key of the shared state, and its value now; `None`: it was deleted.
-pub type StateChange = (String, Option<Bytes>);
 
 /// The topics and the shared state of one member.
 #[derive(Debug)]
 pub(crate) struct Gossip {
+    /// This is locked before all other fields, and while its outputs are handled.
     topics: Mutex<Topics>,
+    backlogs: Arc<Backlogs>,
+    awaited: Mutex<Awaited>,
     state: Mutex<SharedState>,
+    /// Whether a neighbor has sent its complete state.
+    is_synchronized: watch::Sender<bool>,
     neighbours: Mutex<BTreeSet<NodeId>>,
+    are_neighbours_new: AtomicBool,
     /// The neighbours with which the shared state has not been compared yet.
     fresh: Mutex<BTreeSet<NodeId>>,
-    subscribers: Mutex<HashMap<String, broadcast::Sender<TopicMessage>>>,
+    subscribers: Mutex<HashMap<String, Subscribers>>,
     changes: Mutex<broadcast::Sender<StateChange>>,
     /// The changes since the member's start, for a program that reads them soon after it.
     first_changes: Mutex<Option<broadcast::Receiver<StateChange>>>,
@@ -77,8 +84,12 @@ impl Gossip {
     pub(crate) fn new(own: NodeId, process: u64, clock: Arc<Clock>) -> Arc<Self> {
         Arc::new(Self {
             topics: Mutex::new(Topics::new(own, process)),
+            backlogs: Arc::default(),
+            awaited: Mutex::default(),
             state: Mutex::new(SharedState::new(own)),
+            is_synchronized: watch::Sender::new(false),
             neighbours: Mutex::default(),
+            are_neighbours_new: AtomicBool::new(false),
             fresh: Mutex::default(),
             subscribers: Mutex::default(),
             changes: Mutex::new(broadcast::Sender::new(MAX_SUBSCRIBER_LAG)),
@@ -89,11 +100,15 @@ impl Gossip {
         })
     }
 
+    /// The caller may hold the membership's lock, which sending also takes. The topics therefore
+    /// learn of the change when they are used next.
     pub(crate) fn set_neighbours(&self, neighbours: &BTreeSet<NodeId>) {
-        self.topics.lock().set_neighbours(neighbours);
         let former = std::mem::replace(&mut *self.neighbours.lock(), neighbours.clone());
         self.fresh.lock().extend(neighbours.difference(&former));
+        self.are_neighbours_new.store(true, Relaxed);
+
         self.wake.notify_one();
+        self.backlogs.changed.notify_waiters();
     }
 
     /// Requests missing messages, and compares the shared state with neighbours; with a new neighbour at once.
@@ -102,7 +117,7 @@ impl Gossip {
         compare.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut turn = 0;
         loop {
-            let due = self.topics.lock().poll_timeout();
+            let due = self.topics().poll_timeout();
             let timeout = async {
                 match due {
                     Some(due) => sleep_until(due.into()).await,
@@ -110,7 +125,11 @@ impl Gossip {
                 }
             };
             tokio::select! {
-                () = timeout => self.topics.lock().handle_timeout(Instant::now()),
+                () = timeout => {
+                    let mut topics = self.topics();
+                    topics.handle_timeout(Instant::now());
+                    self.carry_out(&messenger, &mut topics, None);
+                }
                 // The next timeout may be another one, or there is a new neighbour.
                 () = self.wake.notified() => {
                     let fresh = std::mem::take(&mut *self.fresh.lock());
@@ -120,100 +139,66 @@ impl Gossip {
                     turn += 1;
                     *self.first_changes.lock() = None;
                     self.state.lock().tidy(self.clock.unix_ms());
+                    self.expire_awaited(&messenger);
+
                     let neighbours = self.neighbours.lock().clone();
                     if let Some(neighbour) = neighbours.iter().nth(turn % neighbours.len().max(1)) {
                         self.compare(&messenger, *neighbour);
                     }
                 }
             }
-            self.carry_out(&messenger);
-        }
-    }
-
-    /// Compares the shared state with a neighbour's. Sends nothing if this member's state is empty.
-    fn compare(&self, messenger: &Messenger, neighbour: NodeId) {
-        let state = self.state.lock();
-        if !state.is_empty() {
-            send_gossip(messenger, neighbour, &GossipMessage::Compare(state.digest().sum()));
         }
     }
 
     /// Handles a neighbour's message.
-    pub(crate) fn heard(&self, messenger: &Messenger, from: NodeId, payload: &[u8]) {
-        let Ok((talk, _)) = postcard::take_from_bytes::<GossipMessage>(payload) else { return };
-        match talk {
-            GossipMessage::Topic(said) => {
-                self.topics.lock().handle(Instant::now(), from, said);
-                self.carry_out(messenger);
-                self.wake.notify_one();
-            }
-            GossipMessage::Compare(sum) => {
-                let digest = self.state.lock().digest();
-                if digest.sum() != sum {
-                    send_gossip(messenger, from, &GossipMessage::Digest { digest, is_answer: false });
-                }
-            }
+    pub(super) fn heard(&self, messenger: &Messenger, from: NodeId, payload: &[u8], receipt: Receipt) {
+        let Ok((message, _)) = postcard::take_from_bytes(payload) else { return receipt.taken() };
+
+        match message {
+            GossipMessage::Topic(gossip) => return self.on_topic(messenger, from, gossip, receipt),
+            GossipMessage::Compare(sum) => self.on_compare(messenger, from, sum),
             GossipMessage::Digest { digest, is_answer } => {
-                let state = self.state.lock();
-                let (differing, own) = (state.differing(&digest), state.digest());
-                drop(state);
-                send_changes(messenger, from, differing);
-                if !is_answer {
-                    send_gossip(messenger, from, &GossipMessage::Digest { digest: own, is_answer: true });
-                }
+                self.on_digest(messenger, from, &digest, is_answer);
             }
             GossipMessage::Changes(changes) => changes.into_iter().for_each(|change| self.changed(change)),
-        }
-    }
-
-    fn carry_out(&self, messenger: &Messenger) {
-        loop {
-            let output = self.topics.lock().poll_output();
-            match output {
-                Some(TopicOutput::Send { to, gossip }) => {
-                    send_gossip(messenger, to, &GossipMessage::Topic(gossip));
+            GossipMessage::Dropped { id, topic } => {
+                let mut topics = self.topics();
+                let is_available = self.awaited.lock().on_dropped(id, &topic);
+                if !is_available {
+                    self.give_up(messenger, &mut topics, id, &topic);
                 }
-                Some(TopicOutput::Deliver(message)) => self.deliver(message),
-                None => return,
             }
         }
+        receipt.taken();
     }
 
-    fn deliver(&self, Published { id, topic, payload }: Published) {
-        if topic == CHANGES {
-            if let Ok(change) = postcard::from_bytes(&payload) {
-                self.changed(change);
+    /// Sends a message to all members, and waits while all neighbors are far behind.
+    pub(crate) async fn publish(&self, messenger: &Messenger, topic: &str, payload: Bytes) {
+        self.notify_subscribers(topic, TopicMessage { from: self.own, payload: payload.clone() });
+        {
+            let mut topics = self.topics();
+            let message = topics.publish(topic, payload);
+            self.carry_out(messenger, &mut topics, Some(message));
+        }
+
+        tokio::task::consume_budget().await;
+        loop {
+            let changed = self.backlogs.changed.notified();
+            if self.backlogs.has_space(&self.neighbours.lock()) {
+                return;
             }
-        } else if let Some(subscribers) = self.subscribers.lock().get(&topic) {
-            // The last subscriber may have gone.
-            let _ = subscribers.send(TopicMessage { from: id.from, payload });
+            changed.await;
         }
-    }
-
-    fn changed(&self, change: Change) {
-        if self.state.lock().merge(&change) {
-            let _ = self.changes.lock().send((change.key, change.value));
-        }
-    }
-
-    pub(crate) fn publish(&self, messenger: &Messenger, topic: &str, payload: Bytes) {
-        if let Some(subscribers) = self.subscribers.lock().get(topic) {
-            let _ = subscribers.send(TopicMessage { from: self.own, payload: payload.clone() });
-        }
-        self.topics.lock().publish(topic, payload);
-        self.carry_out(messenger);
     }
 
     pub(crate) fn subscribe(&self, topic: &str) -> Subscription {
         let mut subscribers = self.subscribers.lock();
-        subscribers.retain(|_, subscribers| subscribers.receiver_count() > 0);
-        let topic =
-            subscribers.entry(topic.to_owned()).or_insert_with(|| broadcast::Sender::new(MAX_SUBSCRIBER_LAG));
-        Subscription(CountingReader::new(topic.subscribe()))
+        subscribers.retain(|_, subscribers| subscribers.messages.receiver_count() > 0);
+        subscribers.entry(topic.to_owned()).or_insert_with(Subscribers::new).subscribe()
     }
 
     pub(crate) fn last(&self, topic: &str) -> Option<TopicMessage> {
-        let topics = self.topics.lock();
+        let topics = self.topics();
         topics.last(topic).map(|last| TopicMessage { from: last.id.from, payload: last.payload.clone() })
     }
 
@@ -221,148 +206,109 @@ impl Gossip {
     pub(crate) fn close(&self) {
         self.subscribers.lock().clear();
         *self.changes.lock() = broadcast::Sender::new(1);
+        self.set_neighbours(&BTreeSet::new());
     }
 
-    fn write(&self, messenger: &Messenger, key: &str, value: Option<Bytes>) -> Result<(), WriteError> {
-        let change = self.state.lock().write(self.clock.unix_ms(), key, value.clone())?;
-        let _ = self.changes.lock().send((key.to_owned(), value));
-        let payload = postcard::to_vec(&change).unwrap_or_default();
-        self.topics.lock().publish(CHANGES, payload.into());
-        self.carry_out(messenger);
-        Ok(())
+    fn topics(&self) -> MutexGuard<'_, Topics> {
+        let mut topics = self.topics.lock();
+        if self.are_neighbours_new.swap(false, Relaxed) {
+            topics.set_neighbours(&self.neighbours.lock());
+        }
+        topics
     }
-}
 
-fn send_gossip(messenger: &Messenger, to: NodeId, talk: &GossipMessage) {
-    messenger.gossip(to, postcard::to_vec(talk).unwrap_or_default().into());
-}
+    fn on_topic(&self, messenger: &Messenger, from: NodeId, gossip: TopicGossip, receipt: Receipt) {
+        let now = Instant::now();
+        let mut topics = self.topics();
 
-/// As many messages as the changes need.
-fn send_changes(messenger: &Messenger, to: NodeId, changes: Vec<Change>) {
-    let (mut part, mut len) = (Vec::new(), 0);
-    for change in changes {
-        len += change.key.len() + change.value.as_ref().map_or(0, Bytes::len);
-        part.push(change);
-        if len >= MAX_CHANGES_LEN {
-            send_gossip(messenger, to, &GossipMessage::Changes(std::mem::take(&mut part)));
-            len = 0;
+        match &gossip {
+            TopicGossip::Have(ids) if let Some(id) = ids.iter().find(|id| !topics.has_seen(**id)) => {
+                self.awaited.lock().hold(now, *id, receipt);
+            }
+            TopicGossip::Graft(ids) => {
+                let evicted = ids.iter().filter(|id| !topics.is_cached(**id));
+                for message in evicted.filter_map(|id| self.backlogs.announced(from, *id)) {
+                    self.send(messenger, from, &GossipMessage::Topic(TopicGossip::Message(message)), None);
+                }
+                receipt.taken();
+            }
+            _ => receipt.taken(),
+        }
+
+        topics.handle(now, from, gossip);
+        self.carry_out(messenger, &mut topics, None);
+        self.wake.notify_one();
+    }
+
+    /// Handles the outputs of one input. `new` is the message that this member has just published.
+    fn carry_out(&self, messenger: &Messenger, topics: &mut Topics, mut new: Option<Published>) {
+        while let Some(output) = topics.poll_output() {
+            match output {
+                // The delivery of a message precedes its copies and announcements.
+                TopicOutput::Deliver(message) => self.deliver(new.insert(message)),
+                TopicOutput::Send { to, gossip } => {
+                    let message = match &new {
+                        Some(new) if self.backlogs.is_too_far_behind(to) => {
+                            GossipMessage::Dropped { id: new.id, topic: new.topic.clone() }
+                        }
+                        _ => GossipMessage::Topic(gossip),
+                    };
+                    self.send(messenger, to, &message, new.as_ref());
+                }
+            }
         }
     }
-    if !part.is_empty() {
-        send_gossip(messenger, to, &GossipMessage::Changes(part));
-    }
-}
 
-/// The messages of a topic from the subscription on, also as a [`Stream`]. Made by [`Cluster::subscribe`](crate::Cluster::subscribe).
-#[derive(Debug)]
-pub struct Subscription(CountingReader<TopicMessage>);
+    /// Queues gossip for a neighbor. `new` is the new message that it passes on or announces.
+    fn send(&self, messenger: &Messenger, to: NodeId, message: &GossipMessage, new: Option<&Published>) {
+        let payload = postcard::to_vec(message).unwrap_or_default();
+        let is_announcement = matches!(message, GossipMessage::Topic(TopicGossip::Have(_)));
+        let announced = if is_announcement { new.cloned() } else { None };
 
-impl Subscription {
-    /// The next message; `None` once this member has left. Cancelling loses nothing.
-    pub async fn next(&mut self) -> Option<TopicMessage> {
-        self.0.next().await
+        let Some(charge) = self.backlogs.charge(to, payload.len(), announced) else { return };
+        let is_own = new.is_some_and(|new| new.id.from == self.own);
+        messenger.gossip(to, payload.into(), charge, is_own);
     }
 
-    /// How many messages this subscriber has missed so far because it was more than 1,024 behind. It delays no other.
-    #[must_use]
-    pub fn missed(&self) -> u64 {
-        self.0.missed
-    }
-}
+    fn deliver(&self, Published { id, topic, payload }: &Published) {
+        self.awaited.lock().release(*id);
 
-/// As [`Subscription::next`].
-impl Stream for Subscription {
-    type Item = TopicMessage;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<TopicMessage>> {
-        self.0.poll_next(cx)
-    }
-}
-
-/// Changes of the shared state, also as a [`Stream`]. Made by [`State::changes`].
-#[derive(Debug)]
-pub struct StateChanges(CountingReader<StateChange>);
-
-impl StateChanges {
-    /// The next change; `None` once this member has left. Cancelling loses nothing.
-    pub async fn next(&mut self) -> Option<StateChange> {
-        self.0.next().await
+        if topic != CHANGES {
+            self.notify_subscribers(topic, TopicMessage { from: id.from, payload: payload.clone() });
+        } else if let Ok(change) = postcard::from_bytes(payload) {
+            self.changed(change);
+        }
     }
 
-    /// How many changes this reader has missed so far because it was more than 1,024 behind. [`State::all`] has the present values.
-    #[must_use]
-    pub fn missed(&self) -> u64 {
-        self.0.missed
-    }
-}
-
-/// As [`StateChanges::next`].
-impl Stream for StateChanges {
-    type Item = StateChange;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<StateChange>> {
-        self.0.poll_next(cx)
-    }
-}
-
-/// A small map that all members write and all have. Made by [`Cluster::state`](crate::Cluster::state).
-///
-/// The last write of a key wins, on all members alike. Writes reach the others within a few round trips, and a member that was
-/// away within seconds after it is back. Do not use it for writes that need consensus.
-#[derive(Debug, Clone, Copy)]
-pub struct State<'a> {
-    pub(crate) gossip: &'a Gossip,
-    pub(crate) messenger: &'a Messenger,
-}
-
-impl State<'_> {
-    /// A value, as this member knows it.
-    #[must_use]
-    pub fn get(&self, key: &str) -> Option<Bytes> {
-        self.gossip.state.lock().get(key).cloned()
+    fn notify_subscribers(&self, topic: &str, message: TopicMessage) {
+        if let Some(subscribers) = self.subscribers.lock().get(topic) {
+            // The last subscriber may have gone.
+            let _ = subscribers.messages.send(message);
+        }
     }
 
-    /// All keys with their values, in the order of the keys.
-    #[must_use]
-    pub fn all(&self) -> Vec<(String, Bytes)> {
-        let state = self.gossip.state.lock();
-        state.iter().map(|(key, value)| (key.to_owned(), value.clone())).collect()
+    fn expire_awaited(&self, messenger: &Messenger) {
+        let mut topics = self.topics();
+        let lost = self.awaited.lock().expire(Instant::now(), |id| topics.is_missing(id));
+
+        for (id, topic) in lost {
+            self.give_up(messenger, &mut topics, id, &topic);
+        }
     }
 
-    /// Writes a value. Each member's keys and values are limited to 1 MiB in total.
-    ///
-    /// # Errors
-    /// [`WriteError`]; nothing has changed.
-    #[allow(clippy::unused_async, reason = "may need to await in a future release")]
-    pub async fn set(&self, key: &str, value: impl Into<Bytes>) -> Result<(), WriteError> {
-        self.gossip.write(self.messenger, key, Some(value.into()))
-    }
+    /// Counts a message as missed, and notifies the neighbors, because they may rely on this member.
+    fn give_up(&self, messenger: &Messenger, topics: &mut Topics, id: MessageId, topic: &str) {
+        if !topics.skip(Instant::now(), id) {
+            return;
+        }
+        if let Some(subscribers) = self.subscribers.lock().get(topic) {
+            subscribers.lost.fetch_add(1, Relaxed);
+        }
 
-    /// Deletes a key.
-    ///
-    /// # Errors
-    /// [`WriteError::Key`].
-    #[allow(clippy::unused_async, reason = "may need to await in a future release")]
-    pub async fn delete(&self, key: &str) -> Result<(), WriteError> {
-        self.gossip.write(self.messenger, key, None)
-    }
-
-    /// Buffers changes for the first reader, because other members' state may arrive before the start has returned.
-    pub(crate) fn keep_first_changes(&self) {
-        *self.gossip.first_changes.lock() = Some(self.gossip.changes.lock().subscribe());
-    }
-
-    /// Returns the changes from now on, including this member's own. A first reader right after the member's start also gets the
-    /// changes since the start.
-    #[must_use]
-    pub fn changes(&self) -> StateChanges {
-        StateChanges(CountingReader::new(self.watch()))
-    }
-
-    /// Changes from now on, as a channel.
-    #[must_use]
-    pub fn watch(&self) -> broadcast::Receiver<StateChange> {
-        let first = self.gossip.first_changes.lock().take();
-        first.unwrap_or_else(|| self.gossip.changes.lock().subscribe())
+        let notification = GossipMessage::Dropped { id, topic: topic.to_owned() };
+        let neighbours = self.neighbours.lock().clone();
+        for neighbour in neighbours {
+            self.send(messenger, neighbour, &notification, None);
+        }
     }
 }

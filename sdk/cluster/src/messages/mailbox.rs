@@ -13,9 +13,6 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use super::message::{Received, Refusal};
 use super::names::{NameInUse, Names, Queue};
 
-/// Messages of one name that wait for the program. A stream that brings one more waits too.
-pub(super) const MAX_WAITING: usize = 1_024;
-
 /// Acknowledges a message to its sender. Dropping the receipt refuses the message.
 #[derive(Debug)]
 pub(super) struct Receipt(Option<Source>);
@@ -105,7 +102,7 @@ impl Mailbox {
 
     /// The next message; its sender learns now that it was taken. `None` once this member has left. Cancelling loses nothing.
     ///
-    /// A program that does not read its mailbox applies backpressure: the senders' streams stall when 1,024 messages are queued.
+    /// A program that does not read its mailbox applies backpressure: each sender waits once 4 MiB of this name are queued.
     pub async fn next(&mut self) -> Option<Received> {
         self.next_held().await.map(Held::done)
     }

@@ -38,6 +38,9 @@ async fn serve(
     shared: Arc<Shared>,
     (mut send, recv): (SendStream, RecvStream),
 ) -> Result<(), FrameError> {
+    // Confirmations are short, and the peer's messages wait for them whatever their priority is.
+    let _ = send.set_priority(i32::MAX);
+
     let mut reader = Reader::new(recv);
     let hello: Hello = reader.next_as().await?;
     if hello.lane == TRANSFER {
@@ -122,12 +125,10 @@ impl IncomingLane<'_> {
                 self.messenger.waiting().answered(peer, id, Err(RequestError::failed(&payload)));
                 receipt.taken();
             }
-            Some(Head::Gossip) => {
-                if self.connection.peer_may(MESSAGES) {
-                    self.messenger.topics().heard(self.messenger, peer, &payload);
-                }
-                receipt.taken();
+            Some(Head::Gossip) if self.connection.peer_may(MESSAGES) => {
+                self.messenger.topics().heard(self.messenger, peer, &payload, receipt);
             }
+            Some(Head::Gossip) => receipt.taken(),
             None => receipt.refuse(Refusal::Unsupported),
         }
     }

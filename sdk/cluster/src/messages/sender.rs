@@ -1,7 +1,8 @@
 //! Messages of one lane to one member: one stream at a time carries them, and what is lost with it is sent again.
 
-use std::sync::Arc;
+use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -13,11 +14,12 @@ use tokio::time::{sleep, timeout};
 
 use super::connections::Shared;
 use super::frame::{self, FrameError, Head, Hello, Notice, REVISION, Reader, Welcome, put_message, write};
+use super::gossip::Charge;
 use super::message::{Lane, NotSent, SendError};
 use super::{DrainGuard, Messenger};
 use crate::access::MESSAGES;
 
-/// Bytes of messages to one member, of one priority, that it has not taken yet. A program that sends more waits.
+/// Bytes of messages to one member, of one name and priority, that it has not taken yet. A program that sends more waits.
 const MAX_WAITING_LEN: usize = 4 << 20;
 /// Bytes that a message counts besides its payload.
 const MESSAGE_COST: usize = 128;
@@ -41,8 +43,15 @@ pub(super) struct Outgoing {
     pub(super) request: Option<u64>,
     pub(super) done: Option<oneshot::Sender<Result<(), SendError>>>,
     /// Given back when the message is settled.
-    pub(super) _room: Option<OwnedSemaphorePermit>,
+    pub(super) _room: Option<Reservation>,
     pub(super) _drain_guard: Option<DrainGuard>,
+}
+
+/// The share of a queue that a message occupies.
+#[derive(Debug)]
+pub(super) enum Reservation {
+    Named { _permit: OwnedSemaphorePermit },
+    Gossip { _charge: Charge },
 }
 
 impl Outgoing {
@@ -73,23 +82,35 @@ pub(super) struct Sender {
     series: u64,
     state: Mutex<State>,
     wake: Notify,
-    room: Arc<Semaphore>,
+    /// Each name has its own window, so that a backlog for one handler does not delay the others.
+    windows: Mutex<HashMap<String, Weak<Semaphore>>>,
 }
 
 impl Sender {
     pub(super) fn new(peer: NodeId, lane: Lane, series: u64) -> Self {
-        let room = Arc::new(Semaphore::new(MAX_WAITING_LEN));
-        Self { peer, lane, series, state: Mutex::default(), wake: Notify::new(), room }
+        Self { peer, lane, series, state: Mutex::default(), wake: Notify::new(), windows: Mutex::default() }
     }
 
     /// Waits until the queue has room for a payload of this length. A payload larger than the queue reserves all of it.
-    pub(super) async fn reserve(&self, len: usize) -> Option<OwnedSemaphorePermit> {
-        self.room.clone().acquire_many_owned(cost(len)).await.ok()
+    pub(super) async fn reserve(&self, name: &str, len: usize) -> Option<Reservation> {
+        Some(Reservation::Named { _permit: self.window(name).acquire_many_owned(cost(len)).await.ok()? })
     }
 
     /// Takes room for a payload of this length, if there is any now.
-    pub(super) fn try_reserve(&self, len: usize) -> Option<OwnedSemaphorePermit> {
-        self.room.clone().try_acquire_many_owned(cost(len)).ok()
+    pub(super) fn try_reserve(&self, name: &str, len: usize) -> Option<Reservation> {
+        Some(Reservation::Named { _permit: self.window(name).try_acquire_many_owned(cost(len)).ok()? })
+    }
+
+    fn window(&self, name: &str) -> Arc<Semaphore> {
+        let mut windows = self.windows.lock();
+        if let Some(window) = windows.get(name).and_then(Weak::upgrade) {
+            return window;
+        }
+
+        let window = Arc::new(Semaphore::new(MAX_WAITING_LEN));
+        windows.retain(|_, window| window.strong_count() > 0);
+        windows.insert(name.to_owned(), Arc::downgrade(&window));
+        window
     }
 
     pub(super) fn push(self: &Arc<Self>, messenger: &Messenger, message: Outgoing) {

@@ -120,11 +120,14 @@ impl Services {
             target.begin();
             tried.push(target.id);
             let mut attempt = Attempt { target, begun, outcome: Outcome::Cancelled };
+            let member = attempt.target.id;
             let mut message = Message::new(&name, call.payload.clone());
             if let Some(key) = &call.key {
-                message = message.key(key, members);
+                let is_for_owner = || router.owner(key) == Some(member);
+                let weight =
+                    if members > 1 { members } else { self.weigh(&call.service, key, is_for_owner()) };
+                message = message.key(key, weight);
             }
-            let member = attempt.target.id;
             let answer = tokio::select! {
                 answer = core.messenger.request(member, message, until - begun) => answer,
                 () = self.is_silent(member), if call.is_repeatable => Err(RequestError::MemberLost),

@@ -193,11 +193,12 @@ impl Dispatcher {
     /// How many members should share the calls with this key.
     fn members_for(&self, key: &Bytes, shared_by: u8) -> u8 {
         let hotspots = &mut self.hotspots.lock();
+        let was_hot = hotspots.is_hot(key);
         let Some(hotspot) = hotspots.count(Instant::now(), key, shared_by) else { return 1 };
         let Hotspot { calls_per_second, members, is_news } = hotspot;
         if is_news {
             self.spread.fetch_add(1, Relaxed);
-            self.hot.fetch_add(u64::from(shared_by == 1), Relaxed);
+            self.hot.fetch_add(u64::from(!was_hot), Relaxed);
         }
         if is_news && let Some(events) = self.events.upgrade() {
             let (service, key) = (self.name.clone(), key.clone());

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::TryStreamExt as _;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
 use meetpoint::LeaseError;
 use meetpoint::clock::millis;
 use thiserror::Error;
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::{COMMIT, CoordinatorRequest, TransactionId, Transactions, message_name};
@@ -119,26 +120,25 @@ async fn prepare(
     until: Instant,
     parts: &[Part],
 ) -> Result<(), TransactionError> {
-    let mut votes = JoinSet::new();
-    for part in parts.iter().cloned() {
-        let messenger = messenger.clone();
-        votes.spawn(async move {
-            let within = until.saturating_duration_since(Instant::now());
-            let within_ms = millis(within);
-            let ask = CoordinatorRequest::Prepare { id, within_ms, part: part.payload.clone() };
-            let vote = ask_participant(&messenger, &part, &ask, within).await;
-            let Part { member, participant, .. } = part;
-            match vote {
-                Ok(Ok(())) => Ok(()),
-                Ok(Err(reason)) => Err(TransactionError::Refused { member, participant, reason }),
-                Err(error) => Err(TransactionError::NoAnswer { member, participant, error }),
-            }
-        });
+    let vote = async |part: &Part| {
+        let within = until.saturating_duration_since(Instant::now());
+        let ask = CoordinatorRequest::Prepare { id, within_ms: millis(within), part: part.payload.clone() };
+        let vote = ask_participant(messenger, part, &ask, within).await;
+
+        let Part { member, participant, .. } = part.clone();
+        match vote {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(reason)) => Err(TransactionError::Refused { member, participant, reason }),
+            Err(error) => Err(TransactionError::NoAnswer { member, participant, error }),
+        }
+    };
+
+    // The first error withdraws the other requests, so none of them can follow the decision.
+    let mut votes = FuturesUnordered::new();
+    for part in parts {
+        votes.push(vote(part));
     }
-    while let Some(vote) = votes.join_next().await {
-        // The others are not waited for.
-        vote.unwrap_or(Err(TransactionError::Late))?;
-    }
+    while votes.try_next().await?.is_some() {}
     Ok(())
 }
 
@@ -164,26 +164,26 @@ async fn decide(core: &Core, transactions: &Transactions, id: TransactionId) -> 
     }
 }
 
-/// Phase two: sends the decision to all participants, and waits until each has acknowledged it or timed out. Sending continues if
-/// this future is dropped.
-async fn broadcast_decision(
+/// Phase two: starts sending the decision to all participants. The returned channel closes when each
+/// of them has acknowledged it or timed out.
+fn broadcast_decision(
     core: &Core,
     transactions: &Arc<Transactions>,
     id: TransactionId,
     is_committed: bool,
     parts: Vec<Part>,
-) {
+) -> oneshot::Receiver<()> {
     let (messenger, transactions) = (core.messenger.clone(), transactions.clone());
-    let (done, all) = oneshot::channel::<()>();
+    let (done, all) = oneshot::channel();
+    let drain_guard = messenger.drain_guard();
     core.messenger.tasks().spawn("transaction outcome", async move {
         let told = parts.iter().map(|part| send_decision(&messenger, part, id, is_committed));
         if join_all(told).await.into_iter().all(|is_done| is_done) {
             transactions.ended(id);
         }
-        drop(done);
+        drop((done, drain_guard));
     });
-    // The task signals its end by dropping the sender.
-    let _ = all.await;
+    all
 }
 
 /// True if the participant has done it.

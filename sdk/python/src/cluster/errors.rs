@@ -5,8 +5,8 @@ use meetpoint::logs::{LogError, Refusal};
 use meetpoint_bindings::Failure;
 use meetpoint_cluster::{
     CallError, MetadataError, NameInUse, NotSent, OfferError, ParseQuorumError, ParseTransactionError,
-    ParticipantError, QuorumError, RequestError, SendError, SessionError, StartError, TransactionError,
-    WriteError,
+    ParticipantError, QuorumError, RequestError, RestartError, SendError, SessionError, StartError,
+    TransactionError, WriteError,
 };
 
 use crate::futures::Exception;
@@ -86,6 +86,12 @@ impl From<SessionError> for Exception {
 impl From<QuorumError> for Exception {
     fn from(error: QuorumError) -> Self {
         Self::new("QuorumError", error)
+    }
+}
+
+impl From<RestartError> for Exception {
+    fn from(error: RestartError) -> Self {
+        Self::new("RestartError", error)
     }
 }
 

@@ -163,7 +163,7 @@ const CRATES: [(&str, &[&str]); 10] = [
             "driver",
             "core",
             "health quorum seeds services sessions transactions",
-            "error recovery report",
+            "error founders recovery report",
             "secrets seed",
             "cluster",
             "builder http",

@@ -14,6 +14,8 @@ const ROUNDS_PER_PERIOD: u32 = 5;
 /// The first round after a silence waits for a period divided by this, so that changes which arrive together leave together. A
 /// change then crosses a cluster in half a second instead of two.
 const FIRST_ROUND_DIVISOR: u32 = 50;
+/// How long a member that has returned may need to learn that the others are alive.
+const CATCH_UP_PERIODS: u32 = 30;
 
 impl Membership {
     pub(super) fn receive(&mut self, now: Instant, from: NodeId, bytes: &[u8]) {
@@ -30,6 +32,7 @@ impl Membership {
         }
         // The view that a newcomer learns is already known to the others, so it is not gossiped.
         let is_news = frame.kind != Kind::Difference || !self.has_just_joined(now);
+        let was_cut_off = self.may_have_been_cut_off(now, from);
         let mut is_doubted = false;
         for claim in frame.claims() {
             let node = claim.node;
@@ -37,7 +40,16 @@ impl Membership {
                 is_doubted |= node == self.view.own && claim.standing != Standing::Alive;
                 continue;
             }
-            if claim.into_claim().is_some_and(|claim| self.learn(now, claim)) && is_news {
+
+            let Some(mut claim) = claim.into_claim() else { continue };
+            if was_cut_off
+                && claim.standing == Standing::Dead
+                && node != self.view.own
+                && self.view.is_present(&node)
+            {
+                claim.standing = Standing::Suspect;
+            }
+            if self.learn(now, claim) && is_news {
                 self.news.add(node);
             }
         }
@@ -67,6 +79,14 @@ impl Membership {
             frame.add(self.view.own());
             self.push_frame(from, frame);
         }
+    }
+
+    /// Returns whether a member is absent, or has only just returned. It has then declared all others
+    /// dead, so they need the chance to refute that before anyone else believes it.
+    fn may_have_been_cut_off(&self, now: Instant, node: NodeId) -> bool {
+        self.view.get(&node).is_some_and(|member| {
+            !member.standing.is_present() || now < member.since + self.config.period * CATCH_UP_PERIODS
+        })
     }
 
     /// Handles a sign of life from a node, direct or reported by another member.

@@ -62,6 +62,12 @@ impl Hotspots {
         self.judge(key, calls / WINDOW.as_secs_f64())
     }
 
+    /// Returns whether the last call with this key found it to be hot.
+    #[must_use]
+    pub fn is_hot(&self, key: &[u8]) -> bool {
+        self.hot.contains_key(&hash(key))
+    }
+
     /// Advances the window if a minute has passed, and returns the start of the current minute.
     fn turn(&mut self, now: Instant) -> Instant {
         let began = *self.began.get_or_insert(now);

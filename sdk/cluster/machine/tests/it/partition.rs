@@ -37,6 +37,25 @@ fn a_partition_is_one_event_and_heals_by_itself() {
 }
 
 #[test]
+fn a_returning_member_does_not_bring_down_the_others() {
+    for (seed, size) in (0..12).zip([3, 4, 20].into_iter().cycle()) {
+        let mut cluster = Cluster::formed(seed, size);
+        cluster.part(|index| u8::from(index == 0));
+        cluster.run(30 * SECOND);
+        (0..size).for_each(|index| drop(cluster.events(index)));
+
+        cluster.part(|_| 0);
+        cluster.run(40 * SECOND);
+        for index in 1..size {
+            let events = cluster.events(index);
+            let is_loss = |event: &Event| matches!(event, Event::Down { .. } | Event::Partition { .. });
+            assert!(!events.iter().any(is_loss), "seed {seed}, member {index}: {events:?}");
+        }
+        assert!((0..size).all(|index| cluster.all_see(index, Standing::Alive)), "seed {seed}");
+    }
+}
+
+#[test]
 fn one_returns_while_another_is_away() {
     let mut cluster = Cluster::formed(22, 3);
     cluster.kill(1);
