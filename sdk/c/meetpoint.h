@@ -431,6 +431,14 @@ meetpoint_status meetpoint_room_next_joined(const meetpoint_room *room, meetpoin
  * read. */
 meetpoint_status meetpoint_room_members(const meetpoint_room *room, meetpoint_members **members);
 
+/* Returns 1 if the list of members contains all that are online. It is 0 while the node is
+ * disconnected, and for up to 40 seconds after a server restart. */
+int meetpoint_room_is_complete(const meetpoint_room *room);
+
+/* Returns this node's position in the order of entry. Members that entered earlier have a lower
+ * meetpoint_member_order(), and all members see the same values. */
+uint64_t meetpoint_room_order(const meetpoint_room *room);
+
 /* Leaves the room. Calls that are blocked on this room in other threads return an error. */
 meetpoint_status meetpoint_room_leave(const meetpoint_room *room);
 
@@ -452,7 +460,14 @@ const char *meetpoint_member_name(const meetpoint_member *member);
 const char *meetpoint_member_owner(const meetpoint_member *member);
 const char *meetpoint_member_tag(const meetpoint_member *member, size_t index);
 const char *meetpoint_member_metadata(const meetpoint_member *member, const char *key);
+uint64_t meetpoint_member_order(const meetpoint_member *member);
 void meetpoint_member_free(meetpoint_member *member);
+
+/* For a member that has joined, the first function returns 1 if the same process is back after a
+ * short disconnect. For a member that has left, the second one returns 1 if it has only lost its
+ * connection, and has two minutes to return. */
+int meetpoint_member_has_returned(const meetpoint_member *member);
+int meetpoint_member_may_return(const meetpoint_member *member);
 
 /* ---- Messages in rooms ---- */
 
@@ -491,8 +506,14 @@ meetpoint_status meetpoint_channel_receive(const meetpoint_channel *channel, mee
  * MEETPOINT_NODE_ENDED once this node is no longer in the room and all reports have been read. */
 meetpoint_status meetpoint_channel_missed(const meetpoint_channel *channel, meetpoint_missed **missed);
 
+/* Blocks until this node may have missed reliable messages, and returns their sender. This includes
+ * each member that leaves. A gap is reported after you have received the messages before it.
+ * Returns MEETPOINT_NODE_ENDED once this node is no longer in the room. */
+meetpoint_status meetpoint_channel_next_gap(const meetpoint_channel *channel, meetpoint_member **sender);
+
 /* Blocks until the reliable messages sent so far have been delivered. `unconfirmed` lists the
- * members that have missed any since the previous flush, or have made no progress for 10 seconds.
+ * members that have missed any since the previous flush, are disconnected, have not opened the
+ * channel, or have made no progress for 10 seconds.
  *
  * After MEETPOINT_WOULD_BLOCK, the next call continues the same flush, which does not cover the
  * messages that you have sent in between. */

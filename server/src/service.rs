@@ -129,7 +129,6 @@ pub(crate) struct Service {
     recent_decisions: Arc<parking_lot::Mutex<node_acts::RecentDecisions>>,
     events: Hub,
     fleet: Fleet,
-    earlier_nodes: rooms::EarlierNodes,
     node_accounts: node_accounts::NodeAccounts,
     /// One backup at a time: each takes as much disk space as the registry.
     backups: Arc<Semaphore>,
@@ -170,7 +169,6 @@ impl Service {
     ) -> Result<Self, ServiceError> {
         let ServiceContext { data, broker, credential_grace, is_leaderless, .. } = context;
         relay::establish_secrets(&store, &data, now).await?;
-        let earlier_nodes = rooms::EarlierNodes::load(&store).await?;
         let cache = Arc::new(Cache::new(context.stun, context.relay_users, context.foreign_kind)?);
         let events = Hub::new();
         let publisher = Publisher {
@@ -211,7 +209,7 @@ impl Service {
         });
         everything.await?;
         relay_keys::log_realm(&cache.relay_users());
-        Ok(Self {
+        let service = Self {
             store,
             cache,
             data,
@@ -231,12 +229,13 @@ impl Service {
             recent_decisions: Arc::default(),
             events,
             fleet: Fleet::default(),
-            earlier_nodes,
             node_accounts: node_accounts::NodeAccounts::default(),
             backups: Arc::new(Semaphore::new(1)),
             registry_fault: OnceLock::new(),
             publisher_ended,
-        })
+        };
+        service.expect_earlier_nodes().await?;
+        Ok(service)
     }
 
     /// Resolves when the [`publisher`]'s task has returned or panicked.

@@ -280,6 +280,10 @@ impl Broker {
         cluster.members.insert(presence.node, conn);
         cluster.refused.remove(&presence.node, &presence.name);
         cluster.names.insert(presence.name.clone(), conn);
+        if let Some(at) = cluster.access.room_returns.note_join(now, presence.node) {
+            self.timers.set(Timer::RoomsComplete(presence.cluster.clone()), Some(at));
+        }
+
         self.presences.insert(presence.id, conn);
         self.outputs.push_back(Output::Event(Event::Joined {
             presence: presence.id,

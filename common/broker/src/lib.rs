@@ -230,6 +230,7 @@ impl Broker {
             Input::ServerNumbers { own, others } => self.round_trips.number_servers(own, others),
             Input::Moved(site) => self.handle_server_address_change(now, site),
             Input::Cluster(config) => self.set_cluster(now, config),
+            Input::EarlierNodes { cluster, nodes } => self.expect_returns(now, cluster, nodes),
             Input::ClusterGone { cluster } => self.remove_cluster(now, &cluster),
             Input::Renewed { conn, not_after_unix_s, credential } => {
                 self.complete_renewal(now, conn, not_after_unix_s, credential);
@@ -285,6 +286,7 @@ impl Broker {
                 Timer::Removals(cluster) => self.removals_due(now, cluster),
                 Timer::Lagging(cluster) => self.search_lagging(now, &cluster),
                 Timer::Recovery(cluster) => self.review_permits(now, &cluster),
+                Timer::RoomsComplete(cluster) => self.confirm_rooms(now, &cluster),
                 Timer::UnknownPeers(conn) => self.review_unknown_peers(now, conn),
                 Timer::Listings(cluster) => self.update_listings(now, &cluster),
                 Timer::Discovery(conn) => self.classify(now, conn, Trigger::DiscoveryTimeout),

@@ -88,7 +88,8 @@ impl Broker {
             return;
         }
 
-        self.write_room_entry(now, conn, room, profile.metadata);
+        let order = self.order_of_entry(now, conn, room, stay);
+        self.write_room_entry(now, conn, room, order, profile.metadata);
         let members = self.cluster_of(conn).and_then(|cluster| cluster.access.rooms.get(room));
         let others = members.into_iter().flatten().filter(|(other, _)| **other != conn);
         let pages = pages(room, others.map(|(_, entry)| entry.json.as_str()));
@@ -96,14 +97,7 @@ impl Broker {
             self.send_update(now, conn, page);
         }
 
-        let receipt = self.issue_receipt(now, conn, room, stay.is_some());
-        let entered = ServerMessage::Room {
-            room: room.to_owned(),
-            update: RoomUpdate::Entered,
-            receipt,
-            is_final: false,
-        };
-        self.send_update(now, conn, encode(&entered).into());
+        self.send_receipt(now, conn, room, stay.is_some());
         self.rooms_changed(now, conn, false);
     }
 
@@ -154,6 +148,7 @@ impl Broker {
         now: Instant,
         conn: ConnId,
         room: &str,
+        order: u64,
         metadata: BTreeMap<String, String>,
     ) {
         let Some((presence, cluster)) = self.with_cluster_mut(conn) else { return };
@@ -166,6 +161,7 @@ impl Broker {
             attributes: authorization.subject.attributes().clone(),
             metadata,
             pass: authorization.pass_for_peers(),
+            order,
         };
 
         let json = encode(&member);
@@ -186,13 +182,12 @@ impl Broker {
     /// Updates a member's entries in all of its rooms after its attributes have changed.
     pub(crate) fn update_room_entries(&mut self, now: Instant, conn: ConnId) {
         let Some((presence, cluster)) = self.with_cluster(conn) else { return };
-        let entry = |room: &String| {
-            Some((room.clone(), cluster.access.rooms.get(room)?.get(&conn)?.member.metadata.clone()))
-        };
+        let entry =
+            |room: &String| Some((room.clone(), cluster.access.rooms.get(room)?.get(&conn)?.member.clone()));
         let entries: Vec<_> = presence.access.authorization.rooms.iter().filter_map(entry).collect();
 
-        for (room, metadata) in entries {
-            self.write_room_entry(now, conn, &room, metadata);
+        for (room, member) in entries {
+            self.write_room_entry(now, conn, &room, member.order, member.metadata);
         }
     }
 
@@ -257,6 +252,7 @@ impl Broker {
         let Some(members) = cluster.access.rooms.get_mut(room) else { return };
         let Some(RoomEntry { member, .. }) = members.remove(&conn) else { return };
 
+        cluster.access.room_returns.partial_lists.remove(&(conn, room.to_owned()));
         self.outputs.push_back(event(name, room, &member, Some(departure), members.len()));
         if departure == Departure::Disconnected {
             cluster.access.room_returns.note_disconnect(now, room, member.id);

@@ -197,6 +197,8 @@ pub(crate) enum Timer {
     Grace(Box<(ClusterName, NodeId)>),
     /// The nodes of an earlier broker have had their time to come back.
     Recovery(ClusterName),
+    /// All members of an earlier broker have returned to their rooms, or have had the time to.
+    RoomsComplete(ClusterName),
     /// A member's permits for peers that this broker has never seen need a review.
     UnknownPeers(ConnId),
     /// The next listings follow new rules.

@@ -41,6 +41,8 @@ struct Room {
     state: State,
     /// `None` until the node has entered the room for the first time.
     stay: Option<RoomStay>,
+    /// The values of the most recent [`RoomNews::Listed`].
+    listed: (u64, bool),
     /// A pass was fetched because the server refused this room.
     has_fresh_pass: bool,
     members: SortedMap<NodeId, RoomMember>,
@@ -80,10 +82,18 @@ impl Room {
         self.state = State::Inside((!self.missing.is_empty()).then(|| now + wait.min(limit)));
         self.has_fresh_pass = false;
 
+        let order = receipt.map_or(0, |receipt| receipt.order);
+        self.set_listed(env, order, receipt.is_none_or(|receipt| !receipt.is_partial));
         if self.stay.is_none() {
             self.tell(env, RoomNews::Entered);
         }
         self.stay = Some(receipt.map_or(self.stay.unwrap_or_default(), |receipt| receipt.stay));
+    }
+
+    fn set_listed(&mut self, env: &mut Env, order: u64, is_complete: bool) {
+        if std::mem::replace(&mut self.listed, (order, is_complete)) != self.listed {
+            self.tell(env, RoomNews::Listed { order, is_complete });
+        }
     }
 
     /// Whether a moderator ended this stay. Only the application may decide to enter again.
@@ -101,6 +111,13 @@ impl Room {
         if !fits || member.name.parse::<NodeName>().is_err() {
             env.counters.control_refused += 1;
             return;
+        }
+
+        // The member has entered anew without this node seeing it leave.
+        let is_other_stay =
+            |known: &RoomMember| known.order.min(member.order) > 0 && known.order != member.order;
+        if self.members.get(&member.id).is_some_and(is_other_stay) {
+            self.end_stay(env, member.id);
         }
 
         self.missing.remove(&member.id);
@@ -138,6 +155,12 @@ impl Room {
             self.tell(env, RoomNews::Left(id));
         }
     }
+
+    fn end_stay(&mut self, env: &mut Env, id: NodeId) {
+        self.expiries.remove(&id);
+        self.members.remove(&id);
+        self.tell(env, RoomNews::StayEnded(id));
+    }
 }
 
 /// The rooms that the application is in, or waits for.
@@ -157,6 +180,7 @@ impl Rooms {
             metadata,
             state: State::NoServer,
             stay: None,
+            listed: (0, true),
             has_fresh_pass: false,
             members: SortedMap::default(),
             expiries: SortedMap::default(),
@@ -184,6 +208,9 @@ impl Rooms {
         for room in &mut self.rooms {
             room.state = State::NoServer;
             room.has_fresh_pass = false;
+            if room.stay.is_some() {
+                room.set_listed(env, room.listed.0, false);
+            }
         }
         self.enter_all(env, State::NoServer);
     }
@@ -255,8 +282,7 @@ impl Rooms {
             self.rooms.iter_mut().find(|room| room.name == name && room.state != State::NoServer)
             && !self.leaving.contains(&room.name)
         {
-            room.remove(env, id);
-            room.tell(env, RoomNews::StayEnded(id));
+            room.end_stay(env, id);
         }
     }
 

@@ -44,6 +44,11 @@ impl Channel {
         self.inner.missed().await
     }
 
+    /// See [`meetpoint::messages::Channel::next_gap`].
+    pub async fn next_gap(&self) -> Option<Arc<RoomMember>> {
+        self.inner.next_gap().await
+    }
+
     /// See [`meetpoint::messages::Channel::flush`].
     pub async fn flush(&self) -> Vec<Arc<RoomMember>> {
         self.inner.flush().await

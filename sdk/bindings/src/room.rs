@@ -48,6 +48,18 @@ impl Room {
         self.entered().as_ref().map(|entered| entered.room.members()).unwrap_or_default()
     }
 
+    /// See [`meetpoint::Room::is_complete`]. It is `false` after leaving.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.entered().as_ref().is_some_and(|entered| entered.room.is_complete())
+    }
+
+    /// See [`meetpoint::Room::order`]. It is 0 after leaving.
+    #[must_use]
+    pub fn order(&self) -> u64 {
+        self.entered().as_ref().map_or(0, |entered| entered.room.order())
+    }
+
     /// Opens a channel for messages.
     ///
     /// # Errors

@@ -19,7 +19,24 @@ const MAX_SECONDS: f64 = 365.0 * 24.0 * 3600.0;
 /// # Errors
 /// [`Kind::Argument`] names the setting that does not exist, [`Kind::Start`] one that can't be read. [`Builder::start`] checks the others.
 pub fn builder<'a>(settings: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Builder, Failure> {
-    settings.into_iter().try_fold(Builder::default(), |builder, (name, value)| with(builder, name, value))
+    let mut builder = Builder::default();
+    let mut needs_name = true;
+
+    for (name, value) in settings {
+        // With a credential, peers find the node by its name, so the program must choose one.
+        needs_name &= match name {
+            "name" => value.is_empty(),
+            "join_token" | "cluster_secret" | "membership" => false,
+            _ => true,
+        };
+        builder = with(builder, name, value)?;
+    }
+
+    if needs_name {
+        let random = NodeKey::ephemeral().map_err(|error| wrong("name", error))?.id().to_string();
+        builder = builder.name(format!("node-{random:.12}"));
+    }
+    Ok(builder)
 }
 
 /// A new secret key, as the setting `key` takes it.

@@ -30,6 +30,7 @@ pub(crate) struct Channel {
     backlogs: Mutex<BTreeMap<Option<String>, Backlog>>,
     receiving: Suspended<Message>,
     reporting: Suspended<Missed>,
+    awaiting_gap: Suspended<Member>,
     flushing: Suspended<Members>,
     _room: Arc<LeaveOnDrop>,
     _node: KeepAlive,
@@ -109,6 +110,7 @@ extern "C" fn meetpoint_room_channel(
             backlogs: Mutex::default(),
             receiving: Suspended::default(),
             reporting: Suspended::default(),
+            awaiting_gap: Suspended::default(),
             flushing: Suspended::default(),
             _room: Arc::clone(&room.leave_on_drop),
             _node: room.keep_alive.upgrade().ok_or_else(has_shut_down)?,
@@ -184,6 +186,27 @@ extern "C" fn meetpoint_channel_missed(
             shared.missed().await.map(Missed::new).ok_or_else(|| Failure::new(Kind::NodeEnded, text))
         };
         out.write(handle(channel.resume(&channel.reporting, report)?));
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_channel_next_gap(
+    channel: Option<&Pollable<Channel>>,
+    sender: Out<'_, *mut Member>,
+) -> Status {
+    enter(|| {
+        let channel = given(channel, "channel")?;
+        let out = given(sender, "sender")?;
+        let shared = channel.channel.clone();
+
+        let gap = async move {
+            let sender = shared.next_gap().await.map(Arc::unwrap_or_clone);
+            sender
+                .map(Member::new)
+                .ok_or_else(|| Failure::new(Kind::NodeEnded, "this node is no longer in the room"))
+        };
+        out.write(handle(channel.resume(&channel.awaiting_gap, gap)?));
         Ok(())
     })
 }

@@ -1,7 +1,7 @@
 //! The C API for the members of a room and the peers of a node.
 
 use std::collections::BTreeMap;
-use std::ffi::{CString, c_char};
+use std::ffi::{CString, c_char, c_int};
 
 use sdk::{Peer, RoomMember};
 
@@ -19,11 +19,17 @@ pub(crate) struct Member {
     owner: Option<CString>,
     tags: Vec<CString>,
     metadata: BTreeMap<String, CString>,
+    order: u64,
+    has_returned: bool,
+    may_return: bool,
 }
 
 impl Member {
     pub(crate) fn new(member: RoomMember) -> Self {
         Self {
+            order: member.order,
+            has_returned: member.has_returned(),
+            may_return: member.may_return(),
             id: c_text(member.id.to_string()),
             name: c_text(member.name),
             owner: member.owner.map(c_text),
@@ -82,6 +88,21 @@ extern "C" fn meetpoint_member_tag(member: Option<&Member>, index: usize) -> *co
 #[unsafe(no_mangle)]
 extern "C" fn meetpoint_member_metadata(member: Option<&Member>, key: Text<'_>) -> *const c_char {
     text_or_null(member.and_then(|member| member.metadata.get(key.read("key").ok()?)))
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_member_order(member: Option<&Member>) -> u64 {
+    member.map_or(0, |member| member.order)
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_member_has_returned(member: Option<&Member>) -> c_int {
+    member.is_some_and(|member| member.has_returned).into()
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_member_may_return(member: Option<&Member>) -> c_int {
+    member.is_some_and(|member| member.may_return).into()
 }
 
 #[unsafe(no_mangle)]

@@ -146,6 +146,16 @@ extern "C" fn meetpoint_room_members(
 }
 
 #[unsafe(no_mangle)]
+extern "C" fn meetpoint_room_is_complete(room: Option<&Pollable<Room>>) -> c_int {
+    room.is_some_and(|room| room.room.is_complete()).into()
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_room_order(room: Option<&Pollable<Room>>) -> u64 {
+    room.map_or(0, |room| room.room.order())
+}
+
+#[unsafe(no_mangle)]
 extern "C" fn meetpoint_room_leave(room: Option<&Pollable<Room>>) -> Status {
     enter(|| {
         given(room, "room")?.room.leave();

@@ -169,6 +169,28 @@ static void a_member_that_leaves_a_backlog_is_reported(void) {
     FAILS(MEETPOINT_NODE_ENDED, "no longer", meetpoint_channel_missed(receiving, &missed));
 }
 
+static void a_departure_is_a_gap(void) {
+    char name[80];
+    snprintf(name, sizeof name, "%s-gaps", room_name);
+
+    meetpoint_room *room;
+    meetpoint_channel *channel;
+    WORKS(meetpoint_node_room(bob, name, NULL, &room));
+    WORKS(meetpoint_room_channel(room, "chat", 1, &channel));
+    EXPECT(meetpoint_room_is_complete(room));
+
+    meetpoint_member *sender;
+    meetpoint_channel_free(enter(alice, name));
+    WORKS(meetpoint_channel_next_gap(channel, &sender));
+    EXPECT(strcmp(meetpoint_member_id(sender), meetpoint_node_id(alice)) == 0);
+    EXPECT(meetpoint_member_order(sender) > meetpoint_room_order(room));
+    EXPECT(!meetpoint_member_may_return(sender) && !meetpoint_member_has_returned(sender));
+
+    meetpoint_member_free(sender);
+    meetpoint_channel_free(channel);
+    meetpoint_room_free(room);
+}
+
 static int broadcast_and_exit(const char *name, const char *mode) {
     meetpoint_node *node = start("brief");
     meetpoint_channel *channel = enter(node, name);
@@ -205,6 +227,7 @@ int main(int argc, char **argv) {
 
     sending = enter(alice, room_name);
     invalid_calls_fail();
+    a_departure_is_a_gap();
     text_and_bytes_arrive();
     a_send_that_times_out_queues_nothing();
 

@@ -99,8 +99,21 @@ export class Channel extends Resource {
   }
 
   /**
+   * Iterates over the members from which this node may have missed reliable messages, including
+   * each member that leaves. A gap is reported after you have read the messages before it. Only one
+   * loop can run at a time.
+   *
+   * @example
+   * for await (const _ of edits.gaps()) await edits.broadcast("please send your state");
+   */
+  gaps({ signal }: AbortOptions = {}): AsyncIterableIterator<RoomMember> {
+    return this.#loop("gaps", (stopped) => this.#handle.next<RoomMember>("next_gap", stopped), signal);
+  }
+
+  /**
    * Waits for the reliable messages that were sent so far, and returns the members that have not
-   * confirmed all of them. It stops waiting for a member that has made no progress for ten seconds.
+   * confirmed all of them. It does not wait for a member that is disconnected, has not opened the
+   * channel, or has made no progress for ten seconds.
    */
   flush({ signal }: AbortOptions = {}): Promise<RoomMember[]> {
     return this.#handle.call("flush", [], signal);
@@ -111,7 +124,7 @@ export class Channel extends Resource {
   }
 
   #loop<T>(
-    items: "messages" | "reports",
+    items: "messages" | "reports" | "gaps",
     next: (stopped: AbortSignal) => Promise<T | null>,
     signal?: AbortSignal,
   ): AsyncIterableIterator<T> {
@@ -119,7 +132,7 @@ export class Channel extends Resource {
     if (this.#loops.has(subject)) {
       const message =
         `another loop is already reading ${subject}; use a single loop, or stop the other one ` +
-        `first. In a React effect, use ${items === "messages" ? items : "missed"}({ signal }), ` +
+        `first. In a React effect, use ${items === "reports" ? "missed" : items}({ signal }), ` +
         "and abort the signal in the cleanup";
       throw new MeetpointError("argument", message);
     }

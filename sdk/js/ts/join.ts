@@ -38,7 +38,6 @@ export async function join(options: JoinOptions): Promise<Node> {
     throw new MeetpointError("argument", "pass must be a function that returns a JWT for a node ID");
   }
 
-  if (!pass && !rest.joinToken && !rest.clusterSecret) rest.name ??= randomName();
   const settings = Object.entries(rest).flatMap(([name, value]) => toSettings(name, value));
 
   signal?.throwIfAborted();
@@ -74,11 +73,6 @@ async function start(settings: [string, string][], pass?: FetchPass, signal?: Ab
 /** Generates a private key in PEM format for the `key` option. Its holder can act as that node. */
 export async function newKey(): Promise<string> {
   return (await library()).callSync<string>("new_key");
-}
-
-function randomName(): string {
-  const bytes = crypto.getRandomValues(new Uint8Array(6));
-  return `node-${Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 }
 
 function toSettings(name: string, value: unknown): [string, string][] {

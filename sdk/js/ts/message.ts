@@ -21,9 +21,13 @@ export type MissedReason =
   | "timed_out"
   | "channel_not_open"
   | "access_denied"
-  | "unsupported";
+  | "unsupported"
+  | "unreachable";
 
-/** A report that a member may have missed messages from this node. They are not sent again. */
+/**
+ * A report that a member may have missed messages from this node. They are not sent again, unless
+ * the reason is `unreachable`.
+ */
 export interface Missed {
   member: RoomMember;
   /** The number of messages that the member has not confirmed. */

@@ -18,12 +18,18 @@ export interface RoomMember {
   tags: string[];
   /** Information that the member has set itself, and that nobody has verified. */
   metadata: Record<string, string>;
+  /** The member's position in the order of entry. See {@link Room.order}. */
+  order: number;
 }
 
 /** A change in a room. `joined` is repeated when the description of a member changes. */
 export interface RoomEvent {
   type: "joined" | "left";
   member: RoomMember;
+  /** With `joined`, whether the same process is back after a short disconnect. */
+  returned: boolean;
+  /** With `left`, whether the member has only lost its connection, and has two minutes to return. */
+  mayReturn: boolean;
 }
 
 /**
@@ -55,6 +61,22 @@ export class Room extends Resource {
   /** The other current members, regardless of which events you have read. */
   get members(): RoomMember[] {
     return this.#handle.released ? [] : this.#handle.callSync("members");
+  }
+
+  /**
+   * Whether {@link members} contains all members that are online. This is false while the node is
+   * disconnected, and for up to 40 seconds after a server restart.
+   */
+  get complete(): boolean {
+    return !this.#handle.released && this.#handle.callSync<boolean>("is_complete");
+  }
+
+  /**
+   * This node's position in the order of entry. Members that entered earlier have a lower `order`,
+   * and all members see the same values.
+   */
+  get order(): number {
+    return this.#handle.released ? 0 : this.#handle.callSync("order");
   }
 
   /**

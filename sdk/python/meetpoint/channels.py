@@ -26,7 +26,10 @@ class Message:
 
 @dataclass(frozen=True)
 class MissedMessages:
-    """A report that a member may have missed messages from this node. They are not sent again."""
+    """A report that a member may have missed messages from this node.
+
+    They are not sent again, unless the reason is `unreachable`.
+    """
 
     member: RoomMember
     count: int
@@ -94,11 +97,20 @@ class Channel(ExclusiveIterator[Message]):
         """
         return _Reports(self._native, self._name, self._loops)
 
+    def gaps(self) -> AsyncIterator[RoomMember]:
+        """Yields the members from which this node may have missed reliable messages.
+
+        This includes each member that leaves. A gap is reported after you have read the messages
+        before it. As with the messages, only one loop can run at a time.
+        """
+        return _Gaps(self._native, self._name, self._loops)
+
     async def flush(self) -> list[RoomMember]:
         """Waits until the reliable messages sent so far have been delivered. This is cancel safe.
 
-        Returns the members that have missed any since the previous flush, or that have made no
-        progress for ten seconds. You do not need to flush before leaving or exiting.
+        Returns the members that have missed any since the previous flush, are disconnected, have
+        not opened the channel, or have made no progress for ten seconds. You do not need to flush
+        before leaving or exiting.
         """
         return [RoomMember(*fields) for fields in await complete(self._native.flush())]
 
@@ -114,6 +126,18 @@ class Channel(ExclusiveIterator[Message]):
         if isinstance(data, str):
             return complete(self._native.send_text(to, data))
         return complete(self._native.send_bytes(to, as_bytes(data)))
+
+
+class _Gaps(ExclusiveIterator[RoomMember]):
+    def __init__(self, native: _native.Channel, name: str, loops: RunningLoops) -> None:
+        super().__init__(loops, f"the gaps of channel {name!r}")
+        self._native = native
+
+    async def __anext__(self) -> RoomMember:
+        member = await complete(self._native.next_gap())
+        if member is None:
+            raise StopAsyncIteration
+        return RoomMember(*member)
 
 
 class _Reports(ExclusiveIterator[MissedMessages]):

@@ -66,7 +66,7 @@ class Node(Protocol):
     """A member of a cluster, from `start` to `leave`, or within `async with`.
 
     `name` and a right to join are enough: `join_token` or `cluster_secret`. What takes several values takes one alone as well. Times
-    are seconds.
+    are seconds. A node without a credential, as with `meetpoint serve --dev`, gets a random name by default.
 
     `fetch_pass` replaces both. It gets the node's id and returns a pass from your backend: at the start, before each pass ends, and for
     a room that the pass lacks. It is a coroutine function, or a plain one, which runs in a thread. A call that raises or takes 20 s is

@@ -14,6 +14,8 @@ class RoomMember:
     owner: str | None
     tags: list[str] = field(hash=False)
     metadata: dict[str, str] = field(hash=False)
+    order: int = field(default=0, compare=False)
+    """The member's position in the order of entry. See `Room.order`."""
 
 
 def name_or_id(peer: str | RoomMember) -> str:

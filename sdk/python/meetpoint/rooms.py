@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Coroutine
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from . import _native
@@ -22,6 +22,10 @@ class RoomEvent:
     joined: bool
     """True if the member is in the room or its description has changed; False if it has left."""
     member: RoomMember
+    returned: bool = field(default=False, compare=False)
+    """Whether the member that has joined is the same process, back after a short disconnect."""
+    may_return: bool = field(default=False, compare=False)
+    """Whether the member that has left has only lost its connection, and has two minutes to return."""
 
 
 class Room(AsyncIterator[RoomEvent]):
@@ -43,6 +47,22 @@ class Room(AsyncIterator[RoomEvent]):
     def members(self) -> list[RoomMember]:
         """The other members at present, whichever events have been read."""
         return [RoomMember(*fields) for fields in self._native.members()]
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether `members` contains all members that are online.
+
+        This is False while the node is disconnected, and for up to 40 seconds after a server restart.
+        """
+        return self._native.is_complete()
+
+    @property
+    def order(self) -> int:
+        """This node's position in the order of entry.
+
+        Members that entered earlier have a lower `order`, and all members see the same values.
+        """
+        return self._native.order()
 
     def __aiter__(self) -> AsyncIterator[RoomEvent]:  # noqa: PYI034 (one iterator per loop)
         return _Events(self._native.events())
@@ -89,5 +109,5 @@ async def _event(operation: _native.Operation[Any]) -> RoomEvent:
     if event is None:
         raise StopAsyncIteration
 
-    joined, member = event
-    return RoomEvent(joined, RoomMember(*member))
+    joined, member, returned, may_return = event
+    return RoomEvent(joined, RoomMember(*member), returned, may_return)

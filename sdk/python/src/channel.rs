@@ -75,6 +75,11 @@ impl Channel {
         })
     }
 
+    fn next_gap(&self) -> Operation {
+        let channel = self.channel.clone();
+        Operation::new(async move { Ok(channel.next_gap().await.map(Arc::unwrap_or_clone).map(fields)) })
+    }
+
     fn flush(&self) -> Operation {
         let channel = self.channel.clone();
         Operation::new(async move {

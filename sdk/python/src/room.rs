@@ -14,16 +14,23 @@ use crate::futures::{exception, make};
 use crate::operation::Operation;
 
 /// The fields of `RoomMember` in Python.
-type Fields = (String, String, Option<String>, Vec<String>, BTreeMap<String, String>);
+type Fields = (String, String, Option<String>, Vec<String>, BTreeMap<String, String>, u64);
+
+/// The fields of `RoomEvent` in Python.
+type EventFields = (bool, Fields, bool, bool);
 
 pub(crate) fn fields(member: RoomMember) -> Fields {
-    (member.id.to_string(), member.name, member.owner, member.tags, member.metadata)
+    (member.id.to_string(), member.name, member.owner, member.tags, member.metadata, member.order)
 }
 
 /// Converts an event. Leaving the room is the regular end of the events.
-fn event(next: Result<(bool, RoomMember), Failure>) -> Result<Option<(bool, Fields)>, Failure> {
+fn event(next: Result<(bool, RoomMember), Failure>) -> Result<Option<EventFields>, Failure> {
     match next {
-        Ok((joined, member)) => Ok(Some((joined, fields(member)))),
+        Ok((joined, member)) => {
+            let has_returned = member.has_returned();
+            let may_return = member.may_return();
+            Ok(Some((joined, fields(member), has_returned, may_return)))
+        }
         Err(failure) if failure.kind == Kind::NodeEnded && !failure.is_unexpected => Ok(None),
         Err(failure) => Err(failure),
     }
@@ -40,6 +47,14 @@ pub(crate) struct Room {
 impl Room {
     fn members(&self) -> Vec<Fields> {
         self.room.members().into_iter().map(fields).collect()
+    }
+
+    fn is_complete(&self) -> bool {
+        self.room.is_complete()
+    }
+
+    fn order(&self) -> u64 {
+        self.room.order()
     }
 
     /// Starts a loop over the events, which lasts until Python drops the result.

@@ -172,6 +172,16 @@ class Channels(unittest.IsolatedAsyncioTestCase):
         self.assertIn(f"missed {missed.count} messages", str(missed))
         self.assertEqual(await soon(self.sending.flush()), [missed.member])
 
+    async def test_a_departure_is_reported_as_a_gap(self) -> None:
+        joined = await soon(first(self.bens_room))
+        self.assertEqual((joined.member.order, joined.returned), (self.anns_room.order, False))
+        self.assertLess(self.bens_room.order, self.anns_room.order)
+        self.assertTrue(self.bens_room.is_complete)
+
+        self.anns_room.leave()
+        self.assertEqual(await soon(first(self.receiving.gaps())), joined.member)
+        self.assertFalse((await soon(first(self.bens_room))).may_return)
+
     async def test_a_channel_keeps_its_room_and_node_alive(self) -> None:
         cat = node("cat")
         await cat.start()

@@ -22,6 +22,7 @@ use super::command::Command;
 use super::dialer::Dialer;
 use super::peer_ref::PeerRef;
 use super::shared::Shared;
+use crate::clock;
 pub use events::RoomEvents;
 pub(super) use mates::RoomMates;
 use messages::Messenger;
@@ -50,6 +51,38 @@ pub struct RoomMember {
     ///
     /// [`Node::room_with`]: crate::Node::room_with
     pub metadata: BTreeMap<String, String>,
+    /// The member's position in the order of entry. See [`Room::order`].
+    pub order: u64,
+    has_returned: EventDetail,
+    may_return: EventDetail,
+}
+
+/// A property of an event. It does not affect whether two members are equal.
+#[derive(Debug, Clone, Copy, Default, Eq)]
+struct EventDetail(bool);
+
+impl PartialEq for EventDetail {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl RoomMember {
+    /// In a [`RoomEvent::Joined`], returns `true` if the member is back after a short disconnect.
+    ///
+    /// It is then the same process as before, and receives the messages that were kept for it.
+    #[must_use]
+    pub fn has_returned(&self) -> bool {
+        self.has_returned.0
+    }
+
+    /// In a [`RoomEvent::Left`], returns `true` if the member has only lost its server connection.
+    ///
+    /// It may also have crashed. If it has not returned within two minutes, it is gone.
+    #[must_use]
+    pub fn may_return(&self) -> bool {
+        self.may_return.0
+    }
 }
 
 impl From<&RoomMember> for PeerRef {
@@ -70,7 +103,7 @@ impl From<&Arc<RoomMember>> for PeerRef {
 pub enum RoomEvent {
     /// A node entered the room or was already in it, or the information about a member changed.
     Joined(RoomMember),
-    /// A node left the room.
+    /// A node left the room. If a member restarts, this is followed by a new `Joined`.
     Left(RoomMember),
 }
 
@@ -222,6 +255,33 @@ impl Room {
         self.events.roster.lock().members.values().cloned().collect()
     }
 
+    /// Returns whether [`Room::members`] contains all members that are online.
+    ///
+    /// This is `false` while the node is disconnected from the server, and for up to 40 seconds
+    /// after a server restart, while members may still be returning.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        !self.events.roster.lock().is_partial
+    }
+
+    /// Returns this node's position in the order of entry.
+    ///
+    /// A member that entered earlier has a lower [`order`](RoomMember::order). All members see the
+    /// same values, and they stay the same across reconnections and server restarts. They are not
+    /// consecutive, and they are all 0 if the server is too old to assign them.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # fn example(room: &meetpoint::Room) {
+    /// let is_host = room.is_complete() && room.members().iter().all(|member| room.order() < member.order);
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn order(&self) -> u64 {
+        self.events.roster.lock().order
+    }
+
     /// Waits for the next change in the room's membership.
     ///
     /// The first events are a [`RoomEvent::Joined`] for each node that was already in the room. All
@@ -343,16 +403,22 @@ impl RoomWriter {
     }
 
     pub(crate) fn write(&self, news: RoomNews) {
+        // The lock keeps the application from seeing a member to which it cannot send yet.
+        let mut roster = self.roster.lock();
         match &news {
             RoomNews::Refused(refusal) => _ = self.messenger.refusal.set(refusal.clone()),
-            RoomNews::StayEnded(id) => self.messenger.forget(*id),
+            RoomNews::Listed { order, is_complete } => self.messenger.on_listed(*order, *is_complete),
+            // An older server causes no `Listed`.
+            RoomNews::Entered => self.messenger.on_listed(roster.order, !roster.is_partial),
             _ => {}
         }
 
-        // The lock keeps the application from seeing a member to which it cannot send yet.
-        let mut roster = self.roster.lock();
-        if let Some(event) = roster.apply(news) {
+        let ended = if let RoomNews::StayEnded(id) = news { Some(id) } else { None };
+        if let Some(event) = roster.apply(clock::now(), news) {
             self.messenger.apply(event);
+        }
+        if let Some(id) = ended {
+            self.messenger.forget(id);
         }
     }
 

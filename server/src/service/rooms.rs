@@ -6,15 +6,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use meetpoint_broker::{BanTarget, Broker, RoomBan, RoomBanKey};
+use meetpoint_broker::{BanTarget, Broker, Input, RoomBan, RoomBanKey};
 use meetpoint_proto::wire::RoomMember;
 use meetpoint_proto::{ClusterName, NodeId};
 use serde_json::json;
 
 use super::audit::{Action, Actor, record};
 use super::{Service, ServiceError};
-use crate::store::clusters::ClusterId;
-use crate::store::{Store, StoreError, attestations, nodes, room_bans};
+use crate::store::{StoreError, attestations, nodes, room_bans};
 use crate::telemetry::events::{Event, Sender};
 use crate::util::clock::UnixMs;
 use crate::util::page::Page;
@@ -30,31 +29,32 @@ const PRUNED_PER_REMOVAL: u32 = 3;
 /// In a larger cluster, some node is almost always offline, so returns are not tracked by node.
 const MAX_EARLIER_NODES: u32 = 1_000;
 
-/// The nodes that were registered when this server started or became the leader. Any of them may
-/// have been in a room. `None` stands for nodes that are too many to list.
-pub(super) struct EarlierNodes(BTreeMap<ClusterId, Vec<Option<NodeId>>>);
-
-impl EarlierNodes {
-    pub(super) async fn load(store: &Store) -> Result<Self, StoreError> {
+impl Service {
+    /// Gives the broker the nodes that were registered when this server started or became the
+    /// leader. Any of them may have been in a room.
+    pub(super) async fn expect_earlier_nodes(&self) -> Result<(), StoreError> {
         let mut clusters = BTreeMap::<_, Vec<_>>::new();
-        for (cluster, node) in nodes::ids_by_cluster(store.reads(), MAX_EARLIER_NODES).await? {
+        for (cluster, node) in nodes::ids_by_cluster(self.store.reads(), MAX_EARLIER_NODES).await? {
             clusters.entry(cluster).or_default().push(node);
         }
-        Ok(Self(clusters))
-    }
-}
 
-impl Service {
+        let inputs = clusters.into_iter().filter_map(|(id, nodes)| {
+            Some(Input::EarlierNodes {
+                cluster: self.cache.cluster_name(id)?,
+                nodes: nodes.into_iter().collect(),
+            })
+        });
+
+        // This fails only if the broker's task has ended, which stops the server.
+        let _ = self.broker.tell(inputs.collect()).await;
+        Ok(())
+    }
+
     /// Returns how much longer members may take to return to their rooms after a restart or a
     /// failover, or `None` if the rooms are complete.
     pub(crate) async fn rooms_incomplete_for(&self, cluster: &str) -> Result<Option<Duration>, ServiceError> {
-        let id = self.cluster(cluster)?.id;
-        let Some(earlier) = self.earlier_nodes.0.get(&id) else { return Ok(None) };
-        let earlier: Option<Vec<NodeId>> = earlier.iter().copied().collect();
-        self.query_rooms(cluster, move |broker, cluster| {
-            broker.rooms_incomplete_for(Instant::now(), cluster, earlier.as_deref())
-        })
-        .await
+        self.query_rooms(cluster, |broker, cluster| broker.rooms_incomplete_for(Instant::now(), cluster))
+            .await
     }
 
     /// Returns a page of room names with their member counts.

@@ -340,13 +340,15 @@ pub(crate) async fn count(db: impl SqliteExecutor<'_>, cluster: ClusterId) -> Re
     Ok(count)
 }
 
-/// Returns the node IDs of all clusters. A cluster with more than `limit` nodes yields one `None`.
+/// Returns the IDs of the nodes that have not left, for all clusters. A cluster with more than
+/// `limit` nodes yields one `None`.
 pub(crate) async fn ids_by_cluster(
     db: impl SqliteExecutor<'_>,
     limit: u32,
 ) -> Result<Vec<(ClusterId, Option<NodeId>)>, StoreError> {
     let sql = "SELECT cluster_id, node_id FROM nodes
                WHERE cluster_id IN (SELECT cluster_id FROM node_counts WHERE nodes <= ?1)
+                   AND (ephemeral OR session_expires_ms IS NOT NULL)
                UNION ALL SELECT cluster_id, x'' FROM node_counts WHERE nodes > ?1";
     let rows: Vec<(i64, Vec<u8>)> = sqlx::query_as(sql).bind(limit).fetch_all(db).await?;
 

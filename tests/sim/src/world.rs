@@ -313,6 +313,9 @@ impl World {
         self.broker.handle(at, meetpoint_broker::Input::Wall { unix_ms });
         self.tell_relay();
         self.broker.handle(at, meetpoint_broker::Input::Cluster(self.cluster.clone()));
+        let nodes = Some(self.nodes.iter().map(|node| node.id).collect());
+        self.broker
+            .handle(at, meetpoint_broker::Input::EarlierNodes { cluster: self.cluster.name.clone(), nodes });
         self.tell_seeds();
         let conns: Vec<ConnId> = self.conns.keys().copied().collect();
         for conn in conns {

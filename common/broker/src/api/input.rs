@@ -347,6 +347,14 @@ pub enum Input {
         /// `None`: every node may reach every other.
         rules: Option<Arc<Rules>>,
     },
+    /// The nodes that may have been in a cluster's rooms at an earlier broker. Without this input,
+    /// the rooms count as complete from the start.
+    EarlierNodes {
+        /// The cluster.
+        cluster: ClusterName,
+        /// `None` if they are too many to list.
+        nodes: Option<Vec<NodeId>>,
+    },
     /// The operator has changed a node's attributes.
     Attributes {
         /// The cluster.

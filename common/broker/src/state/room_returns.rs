@@ -6,19 +6,27 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::wire::ROOM_RETURN_TIMEOUT;
 use meetpoint_proto::{NodeId, Timers};
 
+use crate::api::ConnId;
+
 /// The capacity of each table.
 const MAX_RECORDS: usize = 100_000;
 /// A longer list of awaited members is omitted, so that a receipt stays below 16 KiB.
 const MAX_AWAITED: usize = 256;
-/// A node requests all of its rooms together, so the others follow the first within this time.
-const SETTLE_TIME: Duration = Duration::from_secs(1);
+/// A node requests all of its rooms within this time after it has joined.
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct RoomReturns {
     /// When this broker began to serve the cluster.
     started_at: Option<Instant>,
-    /// When each node counts as having restored its rooms. Only filled right after the start.
-    restored_at: BTreeMap<NodeId, Instant>,
+    /// When each earlier node counts as having restored its rooms. `None` until it has joined.
+    restored_at: BTreeMap<NodeId, Option<Instant>>,
+    /// The time at which the rooms are complete, if they may lack members of an earlier broker.
+    complete_at: Option<Instant>,
+    /// The members that have received a partial list of a room.
+    pub(crate) partial_lists: BTreeSet<(ConnId, String)>,
+    /// The highest order of any member so far.
+    last_order: u64,
     disconnected: BTreeSet<(String, NodeId)>,
     deadlines: Timers<(String, NodeId)>,
 }
@@ -37,20 +45,51 @@ impl RoomReturns {
         ROOM_RETURN_TIMEOUT.saturating_sub(self.uptime(now))
     }
 
-    /// Records a request to enter a room. `is_final` is false if the node may repeat it.
-    pub(crate) fn note_request(&mut self, now: Instant, node: NodeId, is_final: bool) {
-        if self.recovery_left(now).is_zero() {
-            self.restored_at.clear();
-        } else if self.restored_at.len() < MAX_RECORDS {
-            let at = self.restored_at.entry(node).or_insert(now + SETTLE_TIME);
-            if !is_final && now < *at {
-                *at = now + ROOM_RETURN_TIMEOUT;
-            }
+    /// Waits for these nodes, or for the whole timeout if they are not known.
+    pub(crate) fn expect(&mut self, now: Instant, nodes: Option<Vec<NodeId>>) {
+        let is_empty = nodes.as_ref().is_some_and(Vec::is_empty);
+        self.complete_at = (!is_empty).then(|| now + self.recovery_left(now));
+        self.restored_at = nodes.into_iter().flatten().map(|node| (node, None)).collect();
+    }
+
+    /// Returns how much longer the rooms may lack members, or `None` if they are complete.
+    pub(crate) fn incomplete_for(&self, now: Instant) -> Option<Duration> {
+        self.complete_at.filter(|at| now < *at).map(|at| at - now)
+    }
+
+    /// Records that a node has joined. Returns the time of completion if that may have changed.
+    pub(crate) fn note_join(&mut self, now: Instant, node: NodeId) -> Option<Instant> {
+        self.set_restored(now, node, now + SETTLE_TIME)
+    }
+
+    /// Records that a node will have to repeat a request for a room, for example with a new pass.
+    pub(crate) fn note_deferral(&mut self, now: Instant, node: NodeId) {
+        if self.restored_at.get(&node).is_some_and(|at| at.is_none_or(|at| now < at)) {
+            self.set_restored(now, node, now + ROOM_RETURN_TIMEOUT);
         }
     }
 
-    pub(crate) fn is_restored(&self, now: Instant, node: &NodeId) -> bool {
-        self.restored_at.get(node).is_some_and(|at| *at <= now)
+    fn set_restored(&mut self, now: Instant, node: NodeId, at: Instant) -> Option<Instant> {
+        if self.incomplete_for(now).is_none() {
+            self.restored_at.clear();
+        }
+        *self.restored_at.get_mut(&node)? = Some(at);
+
+        let deadline = now + self.recovery_left(now);
+        self.complete_at = self.restored_at.values().map(|at| at.unwrap_or(deadline).min(deadline)).max();
+        self.complete_at
+    }
+
+    /// Returns the order of a new stay. It follows the clock, so that it also exceeds the orders
+    /// that earlier brokers have issued.
+    pub(crate) fn next_order(&mut self, now_unix_ms: u64) -> u64 {
+        self.last_order = now_unix_ms.max(self.last_order + 1);
+        self.last_order
+    }
+
+    /// Records the order of a stay that an earlier broker has issued.
+    pub(crate) fn note_order(&mut self, order: u64) {
+        self.last_order = self.last_order.max(order);
     }
 
     pub(crate) fn note_disconnect(&mut self, now: Instant, room: &str, node: NodeId) {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use meetpoint_broker::{BanTarget, ConnId};
-use meetpoint_proto::EffectiveNetwork;
+use meetpoint_broker::{BanTarget, ConnId, Input};
 use meetpoint_proto::access::PassTerms;
 use meetpoint_proto::wire::{
     ClientMessage, MAX_ROOMS_PER_NODE, RoomReceipt, RoomStay, RoomUpdate, ServerMessage,
 };
+use meetpoint_proto::{EffectiveNetwork, NodeId};
 
 use crate::rig::Rig;
 use crate::rig::users::{ban, cluster, enter, id, owner, reenter, rule, rules};
@@ -213,19 +213,52 @@ fn only_recently_disconnected_members_are_awaited() {
     assert_eq!(receipt(&rig, ann).awaited, Some(Vec::new()));
 }
 
-#[test]
-fn rooms_are_incomplete_until_all_nodes_return_or_time_runs_out() {
+fn restarted_with(nodes: Option<Vec<NodeId>>) -> Rig {
     let mut rig = Rig::new(EffectiveNetwork::Private);
-    let is_complete =
-        |rig: &Rig, nodes: &[_]| rig.broker.rooms_incomplete_for(rig.now, &cluster(), Some(nodes)).is_none();
-    let ann = rig.user(1, "ann");
-    rig.say(ann, enter("game"));
-    assert!(!is_complete(&rig, &[id(1)]));
+    rig.feed(Input::EarlierNodes { cluster: cluster(), nodes });
+    rig
+}
 
-    rig.live(Duration::from_secs(5));
-    assert!(is_complete(&rig, &[id(1)]));
-    assert!(!is_complete(&rig, &[id(1), id(2)]));
+#[test]
+fn a_list_is_partial_until_all_nodes_return_or_time_runs_out() {
+    let cases = [(Some(vec![]), 0), (Some(vec![id(2)]), 7), (Some(vec![id(2), id(3)]), 40), (None, 40)];
 
-    rig.live(Duration::from_secs(35));
-    assert!(is_complete(&rig, &[id(1), id(2)]));
+    for (earlier, complete_after_s) in cases {
+        let mut rig = restarted_with(earlier);
+        let ann = rig.user(1, "ann");
+        rig.say(ann, enter("game"));
+
+        for second in 0..45 {
+            if second == 5 {
+                rig.user(2, "bob");
+            }
+            let is_partial = second < complete_after_s;
+            assert_eq!(receipt(&rig, ann).is_partial, is_partial, "{second} of {complete_after_s} s");
+            assert_eq!(rig.broker.rooms_incomplete_for(rig.now, &cluster()).is_some(), is_partial);
+            rig.live(Duration::from_secs(1));
+        }
+    }
+}
+
+#[test]
+fn the_order_of_entry_survives_a_restart_and_cannot_be_forged() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    let [ann, bob] = [1, 2].map(|n| {
+        let conn = rig.user(n, "user");
+        rig.say(conn, enter("game"));
+        receipt(&rig, conn)
+    });
+    assert!(ann.order < bob.order);
+
+    let mut forged = bob.stay;
+    forged.proof[..6].fill(0);
+    let mut rig = restarted_with(None);
+    let [bob_again, ann_again, eve] = [(2, bob.stay), (1, ann.stay), (3, forged)].map(|(n, stay)| {
+        let conn = rig.user(n, "user");
+        rig.say(conn, reenter(stay));
+        receipt(&rig, conn).order
+    });
+
+    assert_eq!((ann_again, bob_again), (ann.order, bob.order));
+    assert!(eve > bob.order);
 }

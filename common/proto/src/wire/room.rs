@@ -26,7 +26,8 @@ pub struct RoomStay {
     pub removed_unix_s: u64,
     /// When the room was last closed, or 0.
     pub closed_unix_s: u64,
-    /// Proves that the node has been in the room, and may therefore read a moderator's reason.
+    /// Proves that the node has been in the room, and may therefore read a moderator's reason. It
+    /// also preserves the node's [order](RoomMember::order).
     pub proof: [u8; 16],
 }
 
@@ -41,6 +42,11 @@ pub struct RoomReceipt {
     pub awaited: Option<Vec<NodeId>>,
     /// How much longer to wait for those members.
     pub wait_ms: u64,
+    /// The node's own [order](RoomMember::order).
+    pub order: u64,
+    /// Members of an earlier server may be missing. Another receipt follows when the list is complete.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
 }
 
 /// A node in a room.
@@ -59,6 +65,9 @@ pub struct RoomMember {
     /// The member's pass, if it is marked for verification by peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pass: Option<Pass>,
+    /// Identifies the member's stay, and is higher for later entries. It is 0 from older servers.
+    #[serde(default)]
+    pub order: u64,
 }
 
 /// The server's news about a room, in order.

@@ -10,9 +10,17 @@ pub enum RoomNews {
     Joined(Box<RoomMember>),
     /// The node has entered, and all members have been reported. Told once.
     Entered,
-    /// A member has left.
+    /// The node's own order, or the completeness of the list of members, has changed. Initially,
+    /// they are 0 and `true`.
+    Listed {
+        /// The position of this node in the order of entry.
+        order: u64,
+        /// Whether the node is connected, and the server knows all members.
+        is_complete: bool,
+    },
+    /// A member has left, but may return by reconnecting.
     Left(NodeId),
-    /// A member that has left will not return by reconnecting.
+    /// A member has left for good, or has entered anew. It may have been reported as `Left` before.
     StayEnded(NodeId),
     /// The node may not enter, or not stay. Nothing follows.
     Refused(Refusal),

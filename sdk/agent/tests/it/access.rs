@@ -74,6 +74,7 @@ fn member(n: u8) -> RoomMember {
         attributes: Attributes::default(),
         metadata: BTreeMap::new(),
         pass: None,
+        order: n.into(),
     }
 }
 
@@ -186,14 +187,15 @@ fn after_a_lost_server_only_the_difference_is_reported() {
     update(&mut rig, RoomUpdate::Joined(vec![member(2), member(3), member(4)]));
     update(&mut rig, RoomUpdate::Entered);
     lose_server(&mut rig);
-    assert_eq!(news(&mut rig).last(), Some(&RoomNews::Entered));
+    let listed = |is_complete| RoomNews::Listed { order: 0, is_complete };
+    assert_eq!(news(&mut rig)[3..], [RoomNews::Entered, listed(false)]);
     rig.join_with(|_| {});
     assert!(rig.messages().contains(&reentry(RoomStay::default())));
     update(&mut rig, RoomUpdate::Joined(vec![member(2), member(5)]));
     update(&mut rig, RoomUpdate::Entered);
     rig.advance(30 * SECOND);
     update(&mut rig, RoomUpdate::Joined(vec![member(3)]));
-    assert_eq!(news(&mut rig), [RoomNews::Joined(Box::new(member(5)))]);
+    assert_eq!(news(&mut rig), [RoomNews::Joined(Box::new(member(5))), listed(true)]);
     rig.advance(10 * SECOND);
     assert_eq!(news(&mut rig), [RoomNews::Left(member(4).id)]);
 }
@@ -260,7 +262,8 @@ fn a_removed_node_fetches_a_pass_only_if_the_application_enters_again() {
 #[test]
 fn a_reentry_continues_the_stay_and_waits_only_for_awaited_members() {
     let stay = RoomStay { closed_unix_s: 7, ..RoomStay::default() };
-    let receipt = Some(Box::new(RoomReceipt { stay, awaited: Some(vec![member(3).id]), wait_ms: 39_000 }));
+    let awaited = Some(vec![member(3).id]);
+    let receipt = Some(Box::new(RoomReceipt { stay, awaited, wait_ms: 39_000, ..RoomReceipt::default() }));
     let entered = ServerMessage::Room {
         room: "game".to_owned(),
         update: RoomUpdate::Entered,
@@ -273,12 +276,13 @@ fn a_reentry_continues_the_stay_and_waits_only_for_awaited_members() {
     update(&mut rig, RoomUpdate::Joined(vec![member(2), member(3)]));
     rig.tell(entered.clone());
     lose_server(&mut rig);
-    assert_eq!(news(&mut rig).last(), Some(&RoomNews::Entered));
+    let listed = |is_complete| RoomNews::Listed { order: 0, is_complete };
+    assert_eq!(news(&mut rig)[2..], [RoomNews::Entered, listed(false)]);
 
     rig.join_with(|_| {});
     assert!(rig.messages().contains(&reentry(stay)));
     rig.tell(entered);
-    assert_eq!(news(&mut rig), [RoomNews::Left(member(2).id)]);
+    assert_eq!(news(&mut rig), [RoomNews::Left(member(2).id), listed(true)]);
 
     rig.advance(5 * SECOND);
     assert_eq!(news(&mut rig), [RoomNews::Left(member(3).id)]);

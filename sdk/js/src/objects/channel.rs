@@ -25,6 +25,7 @@ impl Object for Channel {
                 }
                 "receive" => Ok(Output::Data(encode(&self.recv().await?))),
                 "missed" => value(self.missed().await.as_ref().map(missed_fields)),
+                "next_gap" => value(self.next_gap().await.as_deref().map(fields)),
                 "flush" => value(self.flush().await.iter().map(Arc::as_ref).map(fields).collect::<Value>()),
                 _ => Err(call.unknown_method()),
             }

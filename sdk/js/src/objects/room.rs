@@ -32,6 +32,8 @@ impl Object for Room {
         Box::pin(async move {
             match call.method.as_str() {
                 "members" => value(self.members().iter().map(fields).collect::<Value>()),
+                "is_complete" => value(self.is_complete()),
+                "order" => value(self.order()),
                 "next_joined" => value(fields(&self.next_joined().await?)),
                 "next" => value(event_fields(self.next().await?)),
                 "events" => value(call.export(self.events())),
@@ -63,7 +65,12 @@ impl Object for RoomEvents {
 
 fn event_fields((has_joined, member): (bool, RoomMember)) -> Value {
     let change = if has_joined { "joined" } else { "left" };
-    json!({ "type": change, "member": fields(&member) })
+    json!({
+        "type": change,
+        "member": fields(&member),
+        "returned": member.has_returned(),
+        "mayReturn": member.may_return(),
+    })
 }
 
 pub(super) fn fields(member: &RoomMember) -> Value {
@@ -73,5 +80,6 @@ pub(super) fn fields(member: &RoomMember) -> Value {
         "owner": member.owner,
         "tags": member.tags,
         "metadata": member.metadata,
+        "order": member.order,
     })
 }

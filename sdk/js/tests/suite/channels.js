@@ -120,6 +120,23 @@ export default {
     check(message.includes(bob.name), message);
   },
 
+  async "channels report a departure as a gap"({ alice, bob }) {
+    const { rooms, chats: [, far] } = await enter(alice, bob);
+    const [member] = rooms[1].members;
+    equal([member.order, rooms[1].complete], [rooms[0].order, true]);
+    check(member.order !== rooms[1].order, "each member has its own position");
+
+    rooms[0].leave();
+    for await (const { type, returned, mayReturn } of rooms[1]) {
+      equal([returned, mayReturn], [false, false]);
+      if (type === "left") break;
+    }
+
+    const gaps = far.gaps();
+    equal((await gaps.next()).value, member);
+    await gaps.return();
+  },
+
   async "channels deliver their last messages when leaving, and then end"({ join, bob }) {
     const node = await join();
     const { rooms, chats: [near, far] } = await enter(node, bob);

@@ -7,11 +7,14 @@
 //!
 //! A [`recipient`] holds the queues for one member, and its [`sending`] task empties them. On the
 //! other side, [`receiving`] acknowledges a message once it is in the channel's [`mailbox`].
+//! [`latecomers`] covers the members that a broadcast could not be addressed to.
 //!
-//! Locks are taken in this order: the roster, `recipients`, `members`, a recipient, a mailbox.
+//! Locks are taken in this order: the roster, `recipients`, `members`, `latecomers`, a recipient,
+//! a mailbox.
 
 mod channel;
 mod error;
+mod latecomers;
 mod mailbox;
 mod message;
 mod queue;
@@ -25,8 +28,9 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
+use meetpoint_io::time::{sleep, timeout};
 use meetpoint_proto::name::is_same_name;
-use meetpoint_proto::wire::Refusal;
+use meetpoint_proto::wire::{ROOM_RETURN_TIMEOUT, Refusal};
 use meetpoint_proto::{NodeId, SortedMap};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -40,8 +44,10 @@ use crate::api::peer_ref::PeerRef;
 use crate::clock;
 pub use channel::Channel;
 pub use error::{MessageError, Missed, MissedReason};
+use latecomers::{CatchUp, Latecomers};
 use mailbox::Mailbox;
 pub use message::{Message, Payload};
+pub(super) use queue::DELIVERY_TIMEOUT;
 pub(crate) use receiving::Messengers;
 use recipient::Recipient;
 
@@ -60,7 +66,8 @@ pub(super) struct Messenger {
     dialer: Dialer,
     members: Mutex<SortedMap<NodeId, Arc<RoomMember>>>,
     mailboxes: Mutex<SortedMap<Arc<str>, Arc<Mailbox>>>,
-    /// Notified when `members` or `mailboxes` changes.
+    latecomers: Mutex<Latecomers>,
+    /// Notified when `members`, `mailboxes` or `latecomers` changes.
     changed: Notify,
     recipients: Mutex<SortedMap<NodeId, Arc<Recipient>>>,
     /// The members that left before the first channel was opened. They may only be disconnected.
@@ -87,6 +94,7 @@ impl Messenger {
             dialer: dialer.clone(),
             members: Mutex::default(),
             mailboxes: Mutex::default(),
+            latecomers: Mutex::default(),
             changed: Notify::new(),
             recipients: Mutex::default(),
             early_departures: Mutex::default(),
@@ -109,6 +117,12 @@ impl Messenger {
         self.left.cancel();
     }
 
+    /// Records this node's order, and whether the list of members is complete.
+    pub(super) fn on_listed(&self, order: u64, is_complete: bool) {
+        self.latecomers.lock().on_listed(order, is_complete);
+        self.changed.notify_waiters();
+    }
+
     /// Follows a change in the room's membership.
     pub(super) fn apply(self: &Arc<Self>, event: RoomEvent) {
         let mut recipients = self.recipients.lock();
@@ -120,9 +134,12 @@ impl Messenger {
                 if let Some(recipient) = recipients.get(&member.id) {
                     recipient.set_present(Arc::clone(&member));
                 }
-                self.members.lock().insert(member.id, Arc::clone(&member));
-                if self.connects_in_advance() {
-                    recipients.get_or_insert_with(member.id, || sending::start(self, &member));
+
+                let is_new = self.members.lock().insert(member.id, Arc::clone(&member)).is_none();
+                let catch_up =
+                    if is_new { self.latecomers.lock().on_member(member.order) } else { CatchUp::default() };
+                if self.connects_in_advance() || !catch_up.is_empty() {
+                    recipients.get_or_insert_with(member.id, || sending::start_with(self, &member, catch_up));
                 }
             }
             RoomEvent::Left(member) if self.mailboxes.lock().is_empty() => {
@@ -132,8 +149,16 @@ impl Messenger {
                 departures.truncate(MAX_ABSENT_RECIPIENTS - 1);
                 departures.push_front((clock::now(), Arc::new(member)));
             }
-            RoomEvent::Left(RoomMember { id, .. }) => {
+            RoomEvent::Left(member) => {
+                let id = member.id;
                 self.members.lock().remove(&id);
+
+                // If it has crashed, its last messages may have reached only some of the members.
+                let member = Arc::new(member);
+                for mailbox in self.mailboxes.lock().values() {
+                    mailbox.report_gap(&member);
+                }
+
                 let cannot_return =
                     recipients.get(&id).is_some_and(|recipient| !recipient.set_absent(clock::now()));
 
@@ -178,7 +203,7 @@ impl Messenger {
                 recipients.insert(member.id, sending::start(self, member));
             }
             for (left_at, member) in self.early_departures.lock().drain(..) {
-                if clock::since(left_at) < queue::DELIVERY_TIMEOUT {
+                if clock::since(left_at) < DELIVERY_TIMEOUT {
                     recipients
                         .get_or_insert_with(member.id, || sending::start(self, &member))
                         .set_absent(left_at);
@@ -195,8 +220,13 @@ impl Messenger {
         has_channels && !self.leaving.is_cancelled() && self.members.lock().len() < MAX_BROADCAST_MEMBERS
     }
 
-    /// Returns the recipients of a message to one member, or of a broadcast.
-    fn address(self: &Arc<Self>, to: Option<&PeerRef>) -> Result<Vec<Arc<Recipient>>, MessageError> {
+    /// Returns the recipients of a message to one member, or of a broadcast. `reliable` is the
+    /// message with its channel, unless it is a datagram.
+    fn address(
+        self: &Arc<Self>,
+        to: Option<&PeerRef>,
+        reliable: Option<(&Arc<Mailbox>, &Payload)>,
+    ) -> Result<Vec<Arc<Recipient>>, MessageError> {
         let mut recipients = self.recipients.lock();
         if self.leaving.is_cancelled() {
             return Err(self.error());
@@ -209,6 +239,11 @@ impl Messenger {
             }
             for member in members.values() {
                 recipients.get_or_insert_with(member.id, || sending::start(self, member));
+            }
+            if let Some((mailbox, data)) = reliable
+                && self.latecomers.lock().on_broadcast(mailbox, data)
+            {
+                self.wait_for_latecomers();
             }
             return Ok(recipients.values().cloned().collect());
         };
@@ -223,6 +258,38 @@ impl Messenger {
 
         let recipient = id.and_then(|id| recipients.get(&id)).cloned();
         Ok(vec![recipient.ok_or_else(|| MessageError::NotMember(to.clone()))?])
+    }
+
+    /// Keeps the node in the room while it holds broadcasts for members that may still return.
+    fn wait_for_latecomers(self: &Arc<Self>) {
+        let messenger = Arc::clone(self);
+        let running = [self.tasks.token(), self.dialer.connections.supervisors.token()];
+
+        self.dialer.background.spawn("room latecomers", async move {
+            let is_released = || (!messenger.latecomers.lock().is_holding(None)).then_some(());
+            let released = messenger.left.run_until_cancelled(until(&messenger.changed, is_released));
+            let limit = ROOM_RETURN_TIMEOUT + queue::STALL_TIMEOUT;
+
+            let lingered = async {
+                messenger.leaving.cancelled().await;
+                sleep(messenger.dialer.connections.settings.linger.unwrap_or(limit)).await;
+            };
+            let is_complete = tokio::select! {
+                released = timeout(limit, released) => released.is_ok(),
+                () = lingered => false,
+            };
+            if !is_complete {
+                tracing::warn!(
+                    room = messenger.room,
+                    "the server has not confirmed that all members have returned after its restart, so some \
+                     may miss this node's first broadcasts"
+                );
+            }
+
+            messenger.latecomers.lock().stop_holding();
+            messenger.changed.notify_waiters();
+            drop(running);
+        });
     }
 
     fn member(&self, id: NodeId) -> Option<Arc<RoomMember>> {

@@ -9,8 +9,10 @@ use meetpoint_proto::{NodeId, SortedMap, wire};
 use crate::api::explain::Sighting;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
+use web_time::Instant;
 
-use super::{RoomError, RoomEvent, RoomMember};
+use super::messages::DELIVERY_TIMEOUT;
+use super::{EventDetail, RoomError, RoomEvent, RoomMember};
 
 /// Capacity of an event queue. It is large enough to hold the difference between any two states of
 /// a room.
@@ -23,6 +25,10 @@ pub(super) struct Roster {
     pub(super) members: Members,
     /// The networks of members, learned from introductions.
     pub(super) sightings: SortedMap<NodeId, Sighting>,
+    /// The order of each disconnected member, and when it left.
+    away: SortedMap<NodeId, (u64, Instant)>,
+    pub(super) order: u64,
+    pub(super) is_partial: bool,
     pub(super) is_entered: bool,
     pub(super) error: Option<RoomError>,
     is_closed: bool,
@@ -51,8 +57,8 @@ impl Roster {
     }
 
     /// Updates the room, wakes its readers, and returns the event that they will see.
-    pub(super) fn apply(&mut self, news: RoomNews) -> Option<RoomEvent> {
-        let event = self.update(news);
+    pub(super) fn apply(&mut self, now: Instant, news: RoomNews) -> Option<RoomEvent> {
+        let event = self.update(now, news);
 
         self.readers.retain(|reader| !reader.changed.is_closed());
         for reader in &self.readers {
@@ -68,24 +74,53 @@ impl Roster {
     /// Notifies the readers that no more events will follow.
     pub(super) fn close(&mut self) {
         self.is_closed = true;
+        self.is_partial = true;
         self.members.clear();
         self.readers.clear();
     }
 
-    fn update(&mut self, news: RoomNews) -> Option<RoomEvent> {
+    fn update(&mut self, now: Instant, news: RoomNews) -> Option<RoomEvent> {
+        self.away.retain(|_, (_, since)| now < *since + DELIVERY_TIMEOUT);
+
         match news {
             RoomNews::Joined(member) => {
-                let wire::RoomMember { id, name, attributes, metadata, .. } = *member;
-                let member =
-                    RoomMember { id, name, owner: attributes.owner, tags: attributes.tags, metadata };
+                let wire::RoomMember { id, name, attributes, metadata, order, .. } = *member;
+                let member = RoomMember {
+                    id,
+                    name,
+                    owner: attributes.owner,
+                    tags: attributes.tags,
+                    metadata,
+                    order,
+                    has_returned: EventDetail(false),
+                    may_return: EventDetail(false),
+                };
                 self.members.insert(id, member.clone());
-                return Some(RoomEvent::Joined(member));
+
+                let has_returned =
+                    self.away.remove(&id).is_some_and(|(known, _)| known == order && order > 0);
+                return Some(RoomEvent::Joined(RoomMember {
+                    has_returned: EventDetail(has_returned),
+                    ..member
+                }));
             }
             RoomNews::Left(id) => {
                 self.sightings.remove(&id);
+                let member = self.members.remove(&id)?;
+                if self.away.len() < wire::MAX_ROOM_MEMBERS {
+                    self.away.insert(id, (member.order, now));
+                }
+                return Some(RoomEvent::Left(RoomMember { may_return: EventDetail(true), ..member }));
+            }
+            RoomNews::StayEnded(id) => {
+                self.sightings.remove(&id);
+                self.away.remove(&id);
                 return self.members.remove(&id).map(RoomEvent::Left);
             }
-            RoomNews::StayEnded(_) => {}
+            RoomNews::Listed { order, is_complete } => {
+                self.order = order;
+                self.is_partial = !is_complete;
+            }
             RoomNews::Entered => self.is_entered = true,
             RoomNews::Refused(refusal) => self.error = Some(RoomError::Refused(refusal)),
         }
@@ -132,7 +167,9 @@ impl EventQueue {
 
     /// Replaces the events with the difference between the reader's view and `members`.
     fn merge(&mut self, members: &Members) {
-        let left = self.read.values().filter(|member| !members.contains_key(&member.id));
+        let has_left =
+            |member: &&RoomMember| members.get(&member.id).is_none_or(|now| now.order != member.order);
+        let left = self.read.values().filter(has_left);
         let joined = members.values().filter(|member| self.read.get(&member.id) != Some(*member));
         self.events =
             left.cloned().map(RoomEvent::Left).chain(joined.cloned().map(RoomEvent::Joined)).collect();
@@ -158,18 +195,20 @@ mod tests {
                 attributes,
                 metadata: BTreeMap::new(),
                 pass: None,
+                order: 1,
             }))
         };
+        let now = crate::clock::now();
         let mut roster = Roster::default();
         let (changed, _changes) = mpsc::channel(1);
         let queue = roster.subscribe(changed);
-        roster.apply(joined(gone));
+        roster.apply(now, joined(gone));
         let first = queue.lock().pop_joined(&roster.members).unwrap();
-        roster.apply(RoomNews::Left(gone));
-        roster.apply(joined(new));
+        roster.apply(now, RoomNews::Left(gone));
+        roster.apply(now, joined(new));
         for _ in 0..MAX_EVENTS {
-            roster.apply(joined(restless));
-            roster.apply(RoomNews::Left(restless));
+            roster.apply(now, joined(restless));
+            roster.apply(now, RoomNews::Left(restless));
         }
         assert!(queue.lock().events.len() <= MAX_EVENTS);
         assert_eq!(queue.lock().pop().unwrap().0, RoomEvent::Left(first));

@@ -90,10 +90,7 @@ pub enum OpenError {
         remote: SocketAddr,
     },
     /// A TCP connection could not be established to any of the server's addresses.
-    #[error(
-        "failed to connect to {server}: {source}; check that the server is running and that no firewall \
-         blocks it"
-    )]
+    #[error("failed to connect to {server}: {source}; {}", connect_advice(server))]
     Connect {
         /// The URL of the server.
         server: ServerUrl,
@@ -246,6 +243,14 @@ pub enum OpenError {
         /// The rule that prevents the connection, and how to satisfy it.
         reason: String,
     },
+}
+
+fn connect_advice(server: &ServerUrl) -> &'static str {
+    if server.is_loopback() {
+        "check that the server is running, or start one for development with `meetpoint serve --dev`"
+    } else {
+        "check that the server is running and that no firewall blocks it"
+    }
 }
 
 impl OpenError {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use meetpoint::messages::{Channel, MessageError, MissedReason};
-use meetpoint::{Node, Room};
+use meetpoint::{Node, NodeKey, Room, RoomEvent};
 use meetpoint_testing::{Options, TestServer};
 
 const MIB: usize = 1 << 20;
@@ -25,6 +25,7 @@ impl Member {
         while self.room.members().len() != count {
             soon(self.room.next()).await.unwrap();
         }
+        while let Some(Ok(_)) = self.room.next().now_or_never() {}
     }
 
     async fn read(&self) -> String {
@@ -198,6 +199,81 @@ async fn a_member_that_does_not_read_is_reported_and_blocks_nothing() {
     }
     assert_eq!(soon(alice.chat.flush()).await, [missed.member]);
     assert!(carol.chat.recv().now_or_never().is_none());
+
+    // No later message reveals the gap.
+    assert_eq!(soon(carol.chat.next_gap()).await.unwrap().id, alice.node.id());
+    assert!(bob.chat.next_gap().now_or_never().is_none());
+}
+
+#[tokio::test]
+async fn a_departure_is_a_gap_after_the_last_message() {
+    let server = TestServer::start().unwrap();
+    let [alice, mut bob] = meet(&server, ["alice", "bob"]).await;
+
+    alice.chat.broadcast("last").await.unwrap();
+    alice.node.leave().await;
+    bob.sees(0).await;
+
+    assert!(bob.chat.next_gap().now_or_never().is_none());
+    assert_eq!(bob.read().await, "last");
+    assert_eq!(soon(bob.chat.next_gap()).await.unwrap().id, alice.node.id());
+}
+
+#[tokio::test]
+async fn events_tell_a_return_from_a_new_stay() {
+    let server = TestServer::start().unwrap();
+    let [mut alice, bob] = meet(&server, ["alice", "bob"]).await;
+    let order = bob.room.order();
+    assert!(alice.room.order() < order && alice.room.is_complete());
+
+    server.disconnect("bob").unwrap();
+    assert!(matches!(soon(alice.room.next()).await, Ok(RoomEvent::Left(member)) if member.may_return()));
+    server.reconnect("bob").unwrap();
+    let Ok(RoomEvent::Joined(member)) = soon(alice.room.next()).await else { panic!("bob does not return") };
+    assert!(member.has_returned() && member.order == order);
+
+    drop(bob.room);
+    assert!(matches!(soon(alice.room.next()).await, Ok(RoomEvent::Left(member)) if !member.may_return()));
+    let _room = bob.node.room("lobby").await.unwrap();
+    let Ok(RoomEvent::Joined(member)) = soon(alice.room.next()).await else { panic!("bob does not enter") };
+    assert!(!member.has_returned() && member.order > order);
+}
+
+#[tokio::test]
+async fn a_restart_is_reported_to_a_member_that_was_away() {
+    let server = TestServer::start().unwrap();
+    let start_bob = async || {
+        let builder = server.builder("bob").key(NodeKey::from_secret(&[7; 32]));
+        Member::enter(builder.start().await.unwrap()).await
+    };
+    let [mut alice] = meet(&server, ["alice"]).await;
+    let mut bob = start_bob().await;
+    alice.sees(1).await;
+
+    server.disconnect("alice").unwrap();
+    bob.sees(0).await;
+    bob.node.leave().await;
+    let bob = start_bob().await;
+    assert!(!alice.room.is_complete());
+    server.reconnect("alice").unwrap();
+
+    assert!(matches!(soon(alice.room.next()).await, Ok(RoomEvent::Left(member)) if !member.may_return()));
+    assert!(
+        matches!(soon(alice.room.next()).await, Ok(RoomEvent::Joined(it)) if it.order == bob.room.order())
+    );
+}
+
+#[tokio::test]
+async fn a_flush_does_not_wait_for_a_member_without_the_channel() {
+    let server = TestServer::start().unwrap();
+    let [alice, bob] = meet(&server, ["alice", "bob"]).await;
+    let late = alice.room.channel("late").unwrap();
+
+    late.broadcast("kept").await.unwrap();
+    assert_eq!(soon(late.flush()).await[0].id, bob.node.id());
+
+    // The flush has returned before the node would have given up.
+    assert_eq!(soon(bob.room.channel("late").unwrap().recv()).await.unwrap().data, "kept".into());
 }
 
 #[tokio::test]

@@ -134,13 +134,32 @@ impl Channel {
         }
     }
 
+    /// Waits until this node may have missed reliable messages, and returns their sender. This is
+    /// cancel safe.
+    ///
+    /// That happens if the sender has given up on messages, and whenever a member leaves, because
+    /// its last broadcast may have reached only some members. A gap is reported after you have
+    /// [received](Channel::recv) the messages before it. Use it to request the current state from
+    /// the other members. Returns `None` once this node has left the room.
+    pub async fn next_gap(&self) -> Option<Arc<RoomMember>> {
+        self.mailbox.next_gap().await
+    }
+
     /// Waits until the reliable messages that were sent so far have been delivered, and returns the
     /// members for which that is not confirmed. This is cancel safe.
     ///
     /// The result contains the members that were [reported](Channel::missed) since the previous
-    /// flush. It also contains those that have made no progress for ten seconds, although the node
-    /// keeps trying to reach them. Leaving waits in the same way, so you do not need to flush first.
+    /// flush. It also contains those that are disconnected, have not opened the channel, or have
+    /// made no progress for ten seconds, although the node keeps trying to reach them. Leaving
+    /// waits for the messages too, so you do not need to flush first.
+    ///
+    /// If the list of members has never been [complete](crate::Room::is_complete), this method
+    /// first waits for that, so that a broadcast reaches the members that are still returning.
     pub async fn flush(&self) -> Vec<Arc<RoomMember>> {
+        let is_released =
+            || (!self.messenger.latecomers.lock().is_holding(Some(&self.mailbox))).then_some(());
+        until(&self.messenger.changed, is_released).await;
+
         let recipients: Vec<_> = self.messenger.recipients.lock().values().cloned().collect();
         let mut awaited = Vec::new();
         for recipient in &recipients {
@@ -153,7 +172,10 @@ impl Channel {
 
         self.wait_until(|now| {
             awaited.retain(|&(recipient, index, last)| recipient.state.lock().queue(index).holds(last));
-            awaited.iter().all(|&(recipient, index, _)| recipient.state.lock().queue(index).is_stalled(now))
+            awaited.iter().all(|&(recipient, index, _)| {
+                let mut state = recipient.state.lock();
+                state.is_absent() || !state.queue(index).is_worth_waiting_for(now)
+            })
         })
         .await;
 
@@ -177,10 +199,10 @@ impl Channel {
             return Err(MessageError::TooLarge { len: data.len(), limit });
         }
 
-        let recipients = self.messenger.address(to)?;
+        let recipients = self.messenger.address(to, self.is_reliable.then_some((&self.mailbox, data)))?;
         for recipient in &recipients {
             let queued = if self.is_reliable {
-                recipient.push(&self.messenger, &self.mailbox, data)
+                recipient.push(&self.messenger, &self.mailbox, data, to.is_none())
             } else {
                 recipient.push_unreliable(&self.mailbox.name, data)
             };

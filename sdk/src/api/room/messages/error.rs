@@ -1,5 +1,6 @@
 //! The errors of channels, and the reports about messages that were not confirmed.
 
+use std::fmt;
 use std::sync::Arc;
 
 use meetpoint_proto::wire::Refusal;
@@ -56,9 +57,9 @@ impl MessageError {
     }
 }
 
-/// A report that a member may have missed messages from this node. They are not sent again.
+/// A report that a member may have missed messages from this node. They are not sent again,
+/// unless the reason is [`MissedReason::Unreachable`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{} may have missed {count} message{}: {reason}", member.name, if *count == 1 { "" } else { "s" })]
 #[non_exhaustive]
 pub struct Missed {
     /// The recipient.
@@ -67,6 +68,18 @@ pub struct Missed {
     pub count: u64,
     /// Why this node stopped trying.
     pub reason: MissedReason,
+    /// Why this node cannot connect to the member, if that is the problem.
+    pub cause: Option<String>,
+}
+
+impl fmt::Display for Missed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { member, count, reason, cause } = self;
+        let plural = if *count == 1 { "" } else { "s" };
+
+        write!(f, "{} may have missed {count} message{plural}: {reason}", member.name)?;
+        cause.iter().try_for_each(|cause| write!(f, " ({cause})"))
+    }
 }
 
 /// The cause of a [`Missed`] report.
@@ -95,6 +108,10 @@ pub enum MissedReason {
     /// with this node.
     #[error("the member's SDK does not support messages; upgrade it, or check both `post_quantum` settings")]
     Unsupported,
+    /// The member is in the room, but there has been no path to it for 15 seconds. The node keeps
+    /// trying, and reports [`MissedReason::TimedOut`] if it has to give up.
+    #[error("there is no path to the member yet, but this node keeps trying")]
+    Unreachable,
 }
 
 impl MissedReason {
@@ -109,6 +126,7 @@ impl MissedReason {
             Self::ChannelNotOpen => "channel_not_open",
             Self::AccessDenied => "access_denied",
             Self::Unsupported => "unsupported",
+            Self::Unreachable => "unreachable",
         }
     }
 }

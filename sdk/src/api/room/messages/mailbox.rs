@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
@@ -22,6 +23,11 @@ pub(super) struct Mailbox {
     space: Arc<Semaphore>,
     arrived: Notify,
     closed: CancellationToken,
+    /// The number of messages that have left `unread`. It only changes while that is locked.
+    read_count: AtomicU64,
+    /// The senders whose messages may be missing, each with the `read_count` at which that is due.
+    gaps: Mutex<VecDeque<(Arc<RoomMember>, u64)>>,
+    gap_due: Notify,
     reports: Mutex<VecDeque<Missed>>,
     /// The members that have been reported since the last flush.
     pub(super) reported: Mutex<VecDeque<Arc<RoomMember>>>,
@@ -44,6 +50,9 @@ impl Mailbox {
             space: Arc::new(Semaphore::new(MAX_UNREAD_BYTES)),
             arrived: Notify::new(),
             closed,
+            read_count: AtomicU64::new(0),
+            gaps: Mutex::default(),
+            gap_due: Notify::new(),
             reports: Mutex::default(),
             reported: Mutex::default(),
             settled: Notify::new(),
@@ -78,7 +87,7 @@ impl Mailbox {
             if unread.front().is_none_or(|oldest| oldest.is_reliable) {
                 return;
             }
-            unread.pop_front();
+            self.pop(&mut unread);
         };
 
         unread.push_back(Unread { message, is_reliable: false, _space: space });
@@ -88,8 +97,32 @@ impl Mailbox {
 
     /// Waits for a message. Returns `None` if the mailbox is closed and empty.
     pub(super) async fn next(&self) -> Option<Message> {
-        let pop = || self.unread.lock().pop_front().map(|unread| unread.message);
+        let pop = || self.pop(&mut self.unread.lock());
         self.closed.run_until_cancelled(until(&self.arrived, pop)).await.or_else(pop)
+    }
+
+    fn pop(&self, unread: &mut VecDeque<Unread>) -> Option<Message> {
+        let message = unread.pop_front()?.message;
+        self.read_count.fetch_add(1, Relaxed);
+        self.gap_due.notify_waiters();
+        Some(message)
+    }
+
+    /// Records that messages from a member may be missing after those that have arrived so far.
+    pub(super) fn report_gap(&self, from: &Arc<RoomMember>) {
+        let unread = self.unread.lock();
+        let due = self.read_count.load(Relaxed) + unread.len() as u64;
+
+        let mut gaps = self.gaps.lock();
+        gaps.retain(|(known, _)| known.id != from.id);
+        push_bounded(&mut gaps, (Arc::clone(from), due));
+        self.gap_due.notify_waiters();
+    }
+
+    /// Waits for a gap whose preceding messages have been read. Returns `None` if the mailbox is closed.
+    pub(super) async fn next_gap(&self) -> Option<Arc<RoomMember>> {
+        let pop = || Some(self.gaps.lock().pop_front_if(|(_, due)| *due <= self.read_count.load(Relaxed))?.0);
+        self.closed.run_until_cancelled(until(&self.gap_due, pop)).await
     }
 
     pub(super) fn report(&self, missed: Missed) {
@@ -107,7 +140,7 @@ impl Mailbox {
 
         let mut reports = self.reports.lock();
         match reports.iter_mut().find(|known| known.member.id == id && known.reason == missed.reason) {
-            Some(known) => known.count += missed.count,
+            Some(known) => *known = Missed { count: known.count + missed.count, ..missed },
             None => push_bounded(&mut reports, missed),
         }
         self.settled.notify_waiters();

@@ -1,7 +1,8 @@
 //! The reliable messages of one channel that one member has not acknowledged yet.
 //!
 //! This state machine adds limits and timeouts to an [`Outbox`]. Methods that abandon messages
-//! return how many there were, and the caller must report them.
+//! return how many there were, and the caller must report them. The member learns of the gap from
+//! the message numbers.
 
 use bytes::Bytes;
 use meetpoint_proto::delivery::{AckRanges, Outbox};
@@ -20,7 +21,11 @@ const BATCH_BYTES: usize = 16 << 10;
 /// How long sending, flushing and leaving wait for a member that makes no progress.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long messages are kept for such a member. This covers a server restart or a locked phone.
-pub(super) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
+pub(in crate::api::room) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a member may be without a path before it is reported. Finding a path takes up to 10 s.
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a flush waits for a member to open the channel, counted from its first response.
+const OPEN_TIMEOUT_WHILE_FLUSHING: Duration = Duration::from_secs(1);
 /// How long a leaving node waits for a member to open the channel. Some members never do.
 const OPEN_TIMEOUT_WHILE_LEAVING: Duration = Duration::from_secs(2);
 
@@ -37,13 +42,24 @@ pub(super) struct Queue {
     readiness: Readiness,
     /// The message after which an immediate acknowledgement is requested.
     wants_ack: Option<u64>,
+    /// The newest message that the member will not get, until it has acknowledged that.
+    gap: Option<Gap>,
+    /// Whether the member has been reported as unreachable since its last progress.
+    is_reported_unreachable: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Gap {
+    number: u64,
+    since: Instant,
+    is_sent: bool,
 }
 
 /// What the member has last reported about the channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Readiness {
     Unknown,
-    NotOpen,
+    NotOpen { since: Instant },
     Ready,
 }
 
@@ -66,6 +82,8 @@ impl Queue {
             progress_at: now,
             readiness: Readiness::Unknown,
             wants_ack: None,
+            gap: None,
+            is_reported_unreachable: false,
         }
     }
 
@@ -82,6 +100,41 @@ impl Queue {
         Ok(())
     }
 
+    /// Uses up the number of a message that the member will not get.
+    pub(super) fn skip(&mut self, now: Instant) {
+        self.last = self.outbox.push("".into());
+        self.outbox.remove(self.last);
+        self.note_gap(now);
+    }
+
+    fn note_gap(&mut self, now: Instant) {
+        self.gap = Some(Gap { number: self.last, since: now, is_sent: false });
+    }
+
+    /// Returns whether a gap is worth a connection of its own.
+    pub(super) fn has_recent_gap(&self, now: Instant) -> bool {
+        self.gap.is_some_and(|gap| now < gap.since + DELIVERY_TIMEOUT)
+    }
+
+    /// Returns whether a flush can expect progress.
+    pub(super) fn is_worth_waiting_for(&self, now: Instant) -> bool {
+        match self.readiness {
+            Readiness::NotOpen { since } => now < since + OPEN_TIMEOUT_WHILE_FLUSHING,
+            Readiness::Unknown | Readiness::Ready => !self.is_stalled(now),
+        }
+    }
+
+    /// Returns the number of waiting messages once, if the member has had no path for too long.
+    #[must_use]
+    pub(super) fn on_unreachable(&mut self, now: Instant) -> usize {
+        if self.is_reported_unreachable || self.is_empty() || now < self.progress_at + UNREACHABLE_TIMEOUT {
+            return 0;
+        }
+
+        self.is_reported_unreachable = true;
+        self.outbox.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.outbox.is_empty()
     }
@@ -93,7 +146,7 @@ impl Queue {
         (!self.is_stalled(now)).then_some(pace)
     }
 
-    pub(super) fn is_stalled(&self, now: Instant) -> bool {
+    fn is_stalled(&self, now: Instant) -> bool {
         !self.is_empty() && now >= self.progress_at + STALL_TIMEOUT
     }
 
@@ -120,7 +173,7 @@ impl Queue {
     }
 
     pub(super) fn on_not_open(&mut self, now: Instant) {
-        self.readiness = Readiness::NotOpen;
+        self.readiness = Readiness::NotOpen { since: now };
         self.progress_at = now;
     }
 
@@ -132,6 +185,7 @@ impl Queue {
     #[must_use]
     pub(super) fn on_ready(&mut self, inbox_id: u64) -> usize {
         self.readiness = Readiness::Ready;
+        self.gap = self.gap.map(|gap| Gap { is_sent: false, ..gap });
 
         let unknown = self.outbox.connected(inbox_id, &AckRanges::default());
         self.bytes -= unknown.iter().map(|(data, _)| data.queued_bytes()).sum::<usize>();
@@ -140,6 +194,8 @@ impl Queue {
 
     pub(super) fn on_ack(&mut self, now: Instant, number: u64) {
         self.progress_at = now;
+        self.is_reported_unreachable = false;
+        self.gap.take_if(|gap| gap.number <= number);
         self.remove_up_to(number);
     }
 
@@ -154,15 +210,16 @@ impl Queue {
             batch.extend_from_slice(data);
         }
 
-        if self.wants_ack.take().is_some_and(|number| self.holds(number)) {
-            Frame::AckRequest.append_to(&mut batch);
+        let has_new_gap = self.gap.as_mut().is_some_and(|gap| !std::mem::replace(&mut gap.is_sent, true));
+        if self.wants_ack.take().is_some_and(|number| self.holds(number)) || has_new_gap {
+            Frame::AckRequest(self.last).append_to(&mut batch);
         }
         (!batch.is_empty()).then(|| [batch.into(), Bytes::new()])
     }
 
     /// Returns a reason if it is time to abandon the queued messages.
     pub(super) fn expiry(&self, now: Instant, is_leaving: bool) -> Option<MissedReason> {
-        let (limit, reason) = match (self.readiness == Readiness::NotOpen, is_leaving) {
+        let (limit, reason) = match (matches!(self.readiness, Readiness::NotOpen { .. }), is_leaving) {
             (false, false) => (DELIVERY_TIMEOUT, MissedReason::TimedOut),
             (false, true) => (STALL_TIMEOUT, MissedReason::SenderLeft),
             (true, false) => (STALL_TIMEOUT, MissedReason::ChannelNotOpen),
@@ -172,7 +229,10 @@ impl Queue {
     }
 
     #[must_use]
-    pub(super) fn abandon(&mut self) -> usize {
+    pub(super) fn abandon(&mut self, now: Instant) -> usize {
+        if !self.is_empty() {
+            self.note_gap(now);
+        }
         self.remove_up_to(self.last)
     }
 
@@ -228,7 +288,7 @@ mod tests {
         assert_eq!(queue.expiry(at(1219), false), None);
         assert_eq!(queue.expiry(at(1219), true), Some(MissedReason::SenderLeft));
         assert_eq!(queue.expiry(at(1220), false), Some(MissedReason::TimedOut));
-        assert_eq!(queue.abandon(), 2);
+        assert_eq!(queue.abandon(at(1220)), 2);
     }
 
     #[test]

@@ -208,7 +208,7 @@ impl Receiving<'_> {
         let opened = until(&self.messenger.changed, || self.messenger.mailbox(&name));
         let Some(mailbox) = leaving.run_until_cancelled(opened).await else { return Ok(()) };
 
-        let channel = self.inbox(&mailbox.name, queue_id);
+        let channel = self.inbox(&mailbox, queue_id);
         send.write_all(&Frame::Ready { inbox_id: channel.id }.encode()).await?;
 
         let timer = AckTimer::default();
@@ -236,17 +236,26 @@ impl Receiving<'_> {
         }
     }
 
-    fn inbox(&self, channel: &Arc<str>, queue_id: u64) -> Arc<ChannelInbox> {
+    fn inbox(&self, mailbox: &Mailbox, queue_id: u64) -> Arc<ChannelInbox> {
         let new =
             || Arc::new(ChannelInbox { id: self.messenger.new_id(), queue_id, inbox: Mutex::default() });
         let mut senders = self.messenger.senders.lock();
         let sender = senders.get_or_default(self.connection.peer());
 
-        let known = sender.channels.get_or_insert_with(Arc::clone(channel), new);
+        let known = sender.channels.get_or_insert_with(Arc::clone(&mailbox.name), new);
         if known.queue_id != queue_id {
+            // The sender has restarted, or has given up on this node for a while.
             *known = new();
+            self.report_gap(mailbox);
         }
         Arc::clone(known)
+    }
+
+    /// If the sender is not in the room, its departure has already been reported as a gap.
+    fn report_gap(&self, mailbox: &Mailbox) {
+        if let Some(from) = self.messenger.member(self.connection.peer()) {
+            mailbox.report_gap(&from);
+        }
     }
 
     async fn read_messages(
@@ -275,13 +284,21 @@ impl Receiving<'_> {
                         break (from, space);
                     }
                 };
+                if number > channel.inbox.lock().received().saturating_add(1) {
+                    mailbox.report_gap(&from);
+                }
                 mailbox.push(Message { from, data }, space, || channel.inbox.lock().receive(stream, number));
-            } else if frame != Frame::AckRequest {
+            } else if let Frame::AckRequest(last) = frame {
+                let has_gap = channel.inbox.lock().receive(stream, last);
+                if has_gap {
+                    self.report_gap(mailbox);
+                }
+            } else {
                 return Err(wire::malformed());
             }
 
             timer.due.notify_one();
-            if frame == Frame::AckRequest || unacknowledged >= ACK_BYTES {
+            if matches!(frame, Frame::AckRequest(_)) || unacknowledged >= ACK_BYTES {
                 timer.urgent.notify_one();
                 unacknowledged = 0;
             }

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use web_time::Instant;
 
+use super::latecomers::CatchUp;
 use super::mailbox::Mailbox;
 use super::queue::{DELIVERY_TIMEOUT, Pace, Queue, STALL_TIMEOUT};
 use super::{Messenger, Missed, MissedReason, Payload, until, wire};
@@ -48,6 +49,8 @@ pub(super) struct State {
     pub(super) returns: u64,
     /// Why new messages are rejected.
     failure: Option<MissedReason>,
+    /// Why the most recent attempt to connect has failed, until another one succeeds.
+    pub(super) connect_error: Option<String>,
 }
 
 impl Recipient {
@@ -63,6 +66,7 @@ impl Recipient {
             first_absent_at: None,
             returns: 0,
             failure: None,
+            connect_error: None,
         };
         Self {
             state: Mutex::new(state),
@@ -87,18 +91,40 @@ impl Recipient {
         messenger: &Messenger,
         mailbox: &Arc<Mailbox>,
         data: &Payload,
+        is_broadcast: bool,
     ) -> Result<(), Missed> {
         let now = clock::now();
         self.used.notify_one();
 
         self.update(|state| {
             state.check()?;
-            let index = state.position(mailbox).unwrap_or_else(|| {
-                state.queues.push((Arc::clone(mailbox), Queue::new(messenger.new_id(), now)));
-                state.queues.len() - 1
-            });
-            state.queue(index).push(now, data.clone()).map_err(|reason| state.missed(1, reason))
+            let queue = state.queue_for(now, messenger, mailbox);
+            let Err(reason) = queue.push(now, data.clone()) else { return Ok(()) };
+
+            // A call to `send` fails instead, so the member has not missed anything.
+            if is_broadcast {
+                queue.skip(now);
+            }
+            Err(state.missed(1, reason))
         })
+    }
+
+    /// Queues the broadcasts that were made while this node did not know the member.
+    pub(super) fn catch_up(&self, messenger: &Messenger, catch_up: CatchUp) {
+        for (mailbox, data) in catch_up.broadcasts {
+            if let Err(missed) = self.push(messenger, &mailbox, &data, true) {
+                mailbox.report(missed);
+            }
+        }
+
+        let now = clock::now();
+        let mut state = self.state.lock();
+        for (mailbox, count) in catch_up.gaps {
+            state.queue_for(now, messenger, &mailbox).skip(now);
+            if count > 0 {
+                mailbox.report(state.missed(count, MissedReason::QueueFull));
+            }
+        }
     }
 
     pub(super) fn push_unreliable(&self, channel: &Arc<str>, data: &Payload) -> Result<(), Missed> {
@@ -162,12 +188,21 @@ impl State {
 
     pub(super) fn needs_connection(&self) -> bool {
         let is_new = self.stay_id.is_none() && clock::since(self.present_since) < DELIVERY_TIMEOUT;
-        !self.is_absent() && (is_new || self.has_queued() || !self.datagrams.is_empty())
+        let has_gap = self.queues.iter().any(|(_, queue)| queue.has_recent_gap(clock::now()));
+        !self.is_absent() && (is_new || has_gap || self.has_queued() || !self.datagrams.is_empty())
     }
 
     /// Returns the index of a channel's queue.
     pub(super) fn position(&self, mailbox: &Arc<Mailbox>) -> Option<usize> {
         self.queues.iter().position(|(known, _)| Arc::ptr_eq(known, mailbox))
+    }
+
+    fn queue_for(&mut self, now: Instant, messenger: &Messenger, mailbox: &Arc<Mailbox>) -> &mut Queue {
+        let index = self.position(mailbox).unwrap_or_else(|| {
+            self.queues.push((Arc::clone(mailbox), Queue::new(messenger.new_id(), now)));
+            self.queues.len() - 1
+        });
+        self.queue(index)
     }
 
     pub(super) fn queue(&mut self, index: usize) -> &mut Queue {
@@ -184,6 +219,7 @@ impl State {
             let _ = connection.send_datagram(datagram);
         }
         self.connection = Some(connection.clone());
+        self.connect_error = None;
     }
 
     /// Abandons the messages for an earlier stay. If the member disappeared before its first
@@ -215,8 +251,11 @@ impl State {
 
         for index in 0..self.queues.len() {
             if let Some(reason) = self.queue(index).expiry(now, is_leaving) {
-                let count = self.queue(index).abandon();
+                let count = self.queue(index).abandon(now);
                 self.report(index, count, reason);
+            } else if self.unreachable_cause().is_some() {
+                let count = self.queue(index).on_unreachable(now);
+                self.report(index, count, MissedReason::Unreachable);
             }
         }
         false
@@ -226,7 +265,7 @@ impl State {
     pub(super) fn fail(&mut self, reason: MissedReason) {
         self.failure = Some(reason);
         self.disconnect();
-        self.report_each(reason, Queue::abandon);
+        self.report_each(reason, |queue| queue.abandon(clock::now()));
     }
 
     pub(super) fn report(&self, index: usize, count: usize, reason: MissedReason) {
@@ -248,6 +287,17 @@ impl State {
     }
 
     fn missed(&self, count: usize, reason: MissedReason) -> Missed {
-        Missed { member: Arc::clone(&self.member), count: count as u64, reason }
+        let is_about_path =
+            matches!(reason, MissedReason::Unreachable | MissedReason::TimedOut | MissedReason::SenderLeft);
+        let cause = if is_about_path { self.unreachable_cause().map(str::to_owned) } else { None };
+        Missed { member: Arc::clone(&self.member), count: count as u64, reason, cause }
+    }
+
+    fn unreachable_cause(&self) -> Option<&str> {
+        match &self.connection {
+            Some(connection) if connection.has_path() => None,
+            Some(_) => Some("the path to it has stopped working"),
+            None => self.connect_error.as_deref(),
+        }
     }
 }

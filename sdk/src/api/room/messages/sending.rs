@@ -13,6 +13,7 @@ use meetpoint_proto::{Code, NodeId};
 use quinn::{ConnectionError, RecvStream, SendStream};
 use web_time::Duration;
 
+use super::latecomers::CatchUp;
 use super::queue::STALL_TIMEOUT;
 use super::recipient::{Recipient, State};
 use super::wire::{self, CLOSE_NOT_IN_ROOM, Frame};
@@ -42,7 +43,19 @@ const MAX_SILENCE_RTT: Duration = Duration::from_secs(1);
 
 /// Creates the recipient for a member, and starts its task.
 pub(super) fn start(messenger: &Arc<Messenger>, member: &Arc<RoomMember>) -> Arc<Recipient> {
+    start_with(messenger, member, CatchUp::default())
+}
+
+/// Like [`start`], for a member that has missed earlier broadcasts.
+pub(super) fn start_with(
+    messenger: &Arc<Messenger>,
+    member: &Arc<RoomMember>,
+    catch_up: CatchUp,
+) -> Arc<Recipient> {
+    // If the node is leaving, the task only waits for what has been queued before its start.
     let recipient = Arc::new(Recipient::new(Arc::clone(member)));
+    recipient.catch_up(messenger, catch_up);
+
     let task = Sending { messenger: Arc::clone(messenger), recipient: Arc::clone(&recipient), id: member.id };
 
     // Both the room and the node wait for this task when they leave.
@@ -164,6 +177,7 @@ impl Sending {
                     Err(error) => error,
                 };
             tracing::debug!(member = %self.id, %error, "failed to connect for room messages");
+            self.recipient.state.lock().connect_error = Some(error.to_string());
 
             match &error {
                 _ if self.recipient.state.lock().is_absent() => denied_since = None,

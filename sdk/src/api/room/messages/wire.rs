@@ -56,8 +56,9 @@ pub(super) enum Frame {
         len: usize,
         is_text: bool,
     },
-    /// The sender is waiting, so the receiver should not delay its acknowledgement.
-    AckRequest,
+    /// The receiver should not delay its acknowledgement. Messages up to this number that have not
+    /// arrived never will. Earlier releases send 0, and ignore the number.
+    AckRequest(u64),
     /// The receiver's application has not opened the channel yet.
     NotOpen,
     /// The receiver accepts messages, and detects duplicates for as long as this ID is the same.
@@ -78,7 +79,7 @@ impl Frame {
     pub(super) fn append_to(self, buffer: &mut Vec<u8>) {
         let (kind, number) = match self {
             Self::Message { number, is_text, .. } => (if is_text { TEXT } else { BYTES }, number),
-            Self::AckRequest => (ACK_REQUEST, 0),
+            Self::AckRequest(last) => (ACK_REQUEST, last),
             Self::NotOpen => (NOT_OPEN, 0),
             Self::Ready { inbox_id } => (READY, inbox_id),
             Self::Ack(number) => (ACK, number),
@@ -101,7 +102,7 @@ impl Frame {
                 len @ ..=MAX_MESSAGE_BYTES => Ok(Self::Message { number, len, is_text: kind == TEXT }),
                 _ => Err(malformed()),
             },
-            ACK_REQUEST => Ok(Self::AckRequest),
+            ACK_REQUEST => Ok(Self::AckRequest(number)),
             NOT_OPEN => Ok(Self::NotOpen),
             READY => Ok(Self::Ready { inbox_id: number }),
             ACK => Ok(Self::Ack(number)),
@@ -152,7 +153,7 @@ mod tests {
     async fn frames_keep_their_encoding() {
         for (frame, encoded) in [
             (Frame::Message { number: 7, len: 2, is_text: true }, &b"\x01\0\0\0\0\0\0\0\x07\0\0\0\x02"[..]),
-            (Frame::AckRequest, b"\x02\0\0\0\0\0\0\0\0"),
+            (Frame::AckRequest(0), b"\x02\0\0\0\0\0\0\0\0"),
             (Frame::NotOpen, b"\x03\0\0\0\0\0\0\0\0"),
             (Frame::Ready { inbox_id: 9 }, b"\x04\0\0\0\0\0\0\0\x09"),
             (Frame::Ack(256), b"\x05\0\0\0\0\0\0\x01\0"),

@@ -61,7 +61,7 @@ pub(crate) struct RoomMemberView {
 }
 
 impl From<RoomMember> for RoomMemberView {
-    fn from(RoomMember { id, name, attributes, metadata, pass: _ }: RoomMember) -> Self {
+    fn from(RoomMember { id, name, attributes, metadata, .. }: RoomMember) -> Self {
         Self { id: id.to_string(), name, owner: attributes.owner, tags: attributes.tags, metadata }
     }
 }

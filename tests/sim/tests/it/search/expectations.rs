@@ -117,6 +117,15 @@ impl Pair<'_> {
         faults.chain(self.downtime.iter().cloned()).any(|other| overlaps(&other, RETURN_TIME, span))
     }
 
+    /// Returns whether a node may lack its session although the server is running.
+    pub(super) fn may_be_offline(&self, span: &Span) -> bool {
+        let faults = self.faults().filter(|fault| fault.kind.group().is_some() || self.expels(fault));
+        let mut spans =
+            faults.map(Fault::span).chain(self.downtime.iter().filter(|down| !down.start.is_zero()).cloned());
+
+        !self.is_unhurried() || spans.any(|other| overlaps(&other, RETURN_TIME, span))
+    }
+
     /// Returns whether a call may fail with a transient error.
     pub(super) fn may_fail(&self, span: &Span) -> bool {
         !self.must_connect()

@@ -1,10 +1,12 @@
-//! Numbered broadcasts in a room. They arrive once and in order, or their loss is reported.
+//! Numbered broadcasts in a room. They arrive once and in order, or both sides learn of their loss.
+
+mod members;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use meetpoint::Room;
 use meetpoint::messages::Channel;
-use meetpoint::{Room, RoomEvent};
 use parking_lot::Mutex;
 use tokio::time::{Instant, interval_at, sleep};
 
@@ -22,7 +24,10 @@ const MAX_SAFE_OUTAGE: Duration = Duration::from_secs(40);
 type Key = (usize, NodeIndex, NodeIndex);
 
 #[derive(Default)]
-pub(super) struct Records(Mutex<BTreeMap<Key, Traffic>>);
+pub(super) struct Records {
+    traffic: Mutex<BTreeMap<Key, Traffic>>,
+    members: members::Records,
+}
 
 /// The messages from one member to another. A message's content is the time at which it was sent.
 #[derive(Default)]
@@ -31,11 +36,19 @@ struct Traffic {
     sent: Vec<u64>,
     received: BTreeSet<u64>,
     reported_missed: u64,
+    /// When the receiver first saw the sender in the room, and when it last learned of a gap.
+    seen_at: Option<u64>,
+    gap_at: Option<u64>,
 }
 
 impl Role {
     fn record(&self, sender: NodeIndex, receiver: NodeIndex, change: impl FnOnce(&mut Traffic)) {
-        change(self.context.stage.records.rooms.0.lock().entry((self.number, sender, receiver)).or_default());
+        let mut traffic = self.context.stage.records.rooms.traffic.lock();
+        change(traffic.entry((self.number, sender, receiver)).or_default());
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.context.stage.now().as_millis() as u64
     }
 }
 
@@ -43,8 +56,12 @@ pub(super) async fn run(role: Role, every_ms: u64) {
     let Some(room) = enter(&role).await else { return };
     let Ok(channel) = room.channel("numbers") else { return };
 
+    let seen = Mutex::default();
+
     tokio::select! {
-        () = broadcast(&role, room, &channel, Duration::from_millis(every_ms)) => {}
+        () = members::follow(&role, room, &seen) => {}
+        () = broadcast(&role, &seen, &channel, Duration::from_millis(every_ms)) => {}
+        () = collect_gaps(&role, &channel) => {}
         () = receive(&role, &channel) => {}
         () = collect_reports(&role, &channel) => {}
     }
@@ -68,29 +85,21 @@ async fn enter(role: &Role) -> Option<Room> {
     None
 }
 
-async fn broadcast(role: &Role, mut room: Room, channel: &Channel, period: Duration) {
+async fn broadcast(role: &Role, seen: &Mutex<BTreeSet<NodeIndex>>, channel: &Channel, period: Duration) {
     let context = &role.context;
-    let mut seen = BTreeSet::new();
     let mut ticks = interval_at(Instant::now(), period);
     let mut number = 0;
 
     while context.should_continue() {
-        tokio::select! {
-            biased;
-            event = room.next() => match event {
-                Ok(RoomEvent::Joined(member)) => _ = seen.insert(index_of(&member.name)),
-                Ok(_) => {}
-                Err(_) => return,
-            },
-            _ = ticks.tick() => {
-                number = (context.stage.now().as_millis() as u64).max(number + 1);
-                if channel.broadcast(&number.to_le_bytes()).await.is_err() {
-                    return;
-                }
-                for receiver in &seen {
-                    role.record(context.index, *receiver, |traffic| traffic.sent.push(number));
-                }
-            }
+        ticks.tick().await;
+        number = role.now_ms().max(number + 1);
+        let receivers = seen.lock().clone();
+        if channel.broadcast(&number.to_le_bytes()).await.is_err() {
+            return;
+        }
+
+        for receiver in receivers {
+            role.record(context.index, receiver, |traffic| traffic.sent.push(number));
         }
     }
 
@@ -125,10 +134,44 @@ async fn collect_reports(role: &Role, channel: &Channel) {
     }
 }
 
+async fn collect_gaps(role: &Role, channel: &Channel) {
+    while let Some(sender) = channel.next_gap().await {
+        let sender = index_of(&sender.name);
+        role.context.note(format_args!("may have missed messages from node {sender}"));
+        role.record(sender, role.context.index, |traffic| traffic.gap_at = Some(role.now_ms()));
+    }
+}
+
 pub(super) fn check(stage: &Stage) {
+    members::check(stage);
+    check_receivers(stage);
+    check_senders(stage);
+}
+
+/// Checks that a receiver has learned of each loss, even if the sender was killed.
+fn check_receivers(stage: &Stage) {
+    for (&(_, sender, receiver), traffic) in stage.records.rooms.traffic.lock().iter() {
+        let has_restarted = stage.pair(receiver, receiver).has_restarted(&(Duration::ZERO..stage.now()));
+        let Some(seen_at) = traffic.seen_at else { continue };
+        if has_restarted || !stage.pair(sender, receiver).must_connect() {
+            continue;
+        }
+
+        let is_lost = |number: &&u64| **number >= seen_at && !traffic.received.contains(number);
+        let Some(lost) = traffic.sent.iter().rfind(is_lost) else { continue };
+        let preceding = traffic.received.range(..lost).next_back().copied().unwrap_or(0);
+        if traffic.gap_at.is_none_or(|gap_at| gap_at < preceding) {
+            let details =
+                format!("{lost} from node {sender} to node {receiver}, gap at {:?}", traffic.gap_at);
+            stage.violate("a receiver does not learn of a gap", details);
+        }
+    }
+}
+
+fn check_senders(stage: &Stage) {
     let outages: Duration = stage.plan.faults.iter().map(|fault| Duration::from_millis(fault.for_ms)).sum();
 
-    for (&(_, sender, receiver), traffic) in stage.records.rooms.0.lock().iter() {
+    for (&(_, sender, receiver), traffic) in stage.records.rooms.traffic.lock().iter() {
         let pair = stage.pair(sender, receiver);
         let has_restarted = pair.downtime.iter().any(|down| !down.start.is_zero());
         let lost: Vec<_> = traffic.sent.iter().filter(|number| !traffic.received.contains(number)).collect();
