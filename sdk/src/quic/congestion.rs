@@ -422,7 +422,7 @@ mod tests {
         let filled = controller.window();
         controller.on_sent(now, filled, 2);
 
-        controller.on_congestion_event(now, now, false, 1);
+        controller.on_congestion_event(now, now, false, filled);
         assert!(controller.window() < filled);
 
         controller.clone_box().into_any().downcast::<PathController>().unwrap().signals.reopen();
