@@ -143,8 +143,8 @@ async fn a_failed_start_of_a_member_gives_the_reason() {
     let why = refusal(member("worker1", port).secret("another")).await.to_string();
     assert!(why.contains("cluster secret mismatch"), "{why}");
     match refusal(member("seed1", port).temporary_data()).await {
-        // The member's own name comes first, so it would found the cluster, but the port is taken.
-        StartError::Server(why) => assert!(why.contains("stop the process that is using this port"), "{why}"),
+        // The member's own name comes first, so it would found the cluster a second time.
+        StartError::NameTaken(why) => assert!(why.contains("is already running"), "{why}"),
         why => panic!("{why}"),
     }
     let worker = member("worker1", port).start().await.unwrap_or_else(|error| panic!("{error}"));

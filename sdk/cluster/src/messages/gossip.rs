@@ -137,7 +137,10 @@ impl Gossip {
                 }
                 _ = compare.tick() => {
                     turn += 1;
-                    *self.first_changes.lock() = None;
+                    // The first tick is immediate, and the start can last until the second one.
+                    if turn > 2 {
+                        *self.first_changes.lock() = None;
+                    }
                     self.state.lock().tidy(self.clock.unix_ms());
                     self.expire_awaited(&messenger);
 
