@@ -353,7 +353,7 @@ impl Quic {
                 }
             }
         };
-        queue.run(rtt, handshakes).await
+        queue.run(rtt, watch::handshake(&self.paths, *peer, handshakes)).await
     }
 
     fn start_handshake(&self, config: ClientConfig, peer: &NodeId) -> Result<Connecting, ConnectError> {

@@ -8,6 +8,7 @@
 //!    a slow stream or path is repeated sooner than responses have recently arrived.
 //! 3. A repair keeps the old path until the new one works, and all repairs share one
 //!    [budget](Health::repair_budget).
+//! 4. A path is kept while the peer's data arrives, even if a queue delays all responses.
 
 use web_time::{Duration, Instant};
 

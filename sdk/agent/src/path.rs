@@ -472,6 +472,11 @@ impl PathAgent {
         }
     }
 
+    /// Records that the peer's data is arriving. This causes no output, and changes no timer.
+    pub(crate) fn on_data(&mut self, now: Instant) {
+        self.pairs.on_data(now);
+    }
+
     /// Returns the next time at which [`PathAgent::handle_timeout`] should be called.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.timers.next()

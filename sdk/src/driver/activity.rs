@@ -5,7 +5,7 @@ use meetpoint_io::time::{Interval, MissedTickBehavior, interval};
 
 use super::Driver;
 use super::usage::{self, PathActivity, Usage};
-use crate::socket::paths::PathTable;
+use crate::socket::paths::{PathTable, Symptom};
 
 /// Decides when to read the packet counters of the paths. An idle node does not poll them.
 pub(super) struct ActivityMonitor {
@@ -37,14 +37,18 @@ impl ActivityMonitor {
 impl Driver {
     /// Reads the packet counters, and reports packet loss and changes in activity.
     pub(super) fn report_path_activity(&mut self, monitor: &mut ActivityMonitor) {
-        for peer in self.parts.mux.paths().take_lossy() {
-            self.feed(Input::DataLost { peer, loss: DataLoss::Heavy });
+        for (peer, symptom) in self.parts.mux.paths().take_symptoms() {
+            self.feed(match symptom {
+                Symptom::HeavyLoss => Input::DataLost { peer, loss: DataLoss::Heavy },
+                Symptom::Stall => Input::ProbeSize { peer, is_doubted: true },
+            });
         }
 
         for (peer, activity) in monitor.usage.read(&self.parts.mux.paths().packet_counts()) {
             tracing::trace!(%peer, ?activity, "path activity changed");
             match activity {
                 PathActivity::Busy => self.feed(Input::Busy { peer }),
+                PathActivity::Heard => self.feed(Input::Heard { peer }),
                 PathActivity::Unheard => self.feed(Input::Unheard { peer }),
                 PathActivity::StillUnheard => self.feed(Input::DataLost { peer, loss: DataLoss::Silence }),
                 PathActivity::Paused => self.feed(Input::Paused { peer }),

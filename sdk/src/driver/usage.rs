@@ -31,11 +31,16 @@ const UNHEARD_TICKS: u32 = 2;
 /// An ongoing burst is reported again after so many readings. The agent forgets it after 15 s.
 const REPEAT_TICKS: u32 = 10;
 
+/// The number of readings between two reports that a peer's packets are arriving.
+const HEARD_TICKS: u32 = 4;
+
 /// A change of the data flow to a peer that the agent acts on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PathActivity {
     /// Data flows.
     Busy,
+    /// The peer's packets are arriving.
+    Heard,
     /// Data is sent, and nothing comes back.
     Unheard,
     /// More data was sent after that, a reading ago or earlier, and still nothing has come back.
@@ -55,6 +60,9 @@ struct Burst {
     unheard_at: Option<u64>,
     /// Readings since it was told.
     told: Option<u32>,
+    readings: u32,
+    /// The count of received packets when the peer was last reported as heard.
+    heard_at: u64,
 }
 
 /// The bursts of all peers that data flows to.
@@ -79,6 +87,10 @@ impl Usage {
                 told.push((*peer, PathActivity::StillUnheard));
             }
 
+            if burst.is_heard(flow.received) {
+                told.push((*peer, PathActivity::Heard));
+            }
+
             let activity = burst.read(*flow);
             // Even a single message makes the path urgent if it gets no response.
             if activity == Some(PathActivity::Unheard) && flow.has_data && burst.is_report_due() {
@@ -98,6 +110,13 @@ impl Usage {
 impl Burst {
     fn is_report_due(&self) -> bool {
         self.told.is_none_or(|readings| readings >= REPEAT_TICKS)
+    }
+
+    /// Counts a reading, and returns whether to report that packets have arrived.
+    fn is_heard(&mut self, received: u64) -> bool {
+        self.readings = self.readings.wrapping_add(1);
+        self.readings.is_multiple_of(HEARD_TICKS)
+            && std::mem::replace(&mut self.heard_at, received) < received
     }
 
     fn read(&mut self, flow: PacketCounts) -> Option<PathActivity> {
@@ -203,8 +222,22 @@ mod tests {
                     usage.read(&SortedMap::from_iter([(peer, flow)])).into_iter().map(|(_, told)| (at, told)),
                 );
             }
+            told.retain(|(_, activity)| *activity != PathActivity::Heard);
             assert_eq!(told, *expect, "case {number}");
         }
+    }
+
+    #[test]
+    fn a_peer_is_only_heard_while_its_packets_arrive() {
+        let peer = NodeId::from_bytes([1; 32]);
+        let mut usage = Usage::default();
+
+        let heard = (1..=20).filter(|reading| {
+            let flow = PacketCounts { sent: *reading, received: 10.min(*reading), has_data: true };
+            usage.read(&SortedMap::from_iter([(peer, flow)])).contains(&(peer, PathActivity::Heard))
+        });
+
+        assert_eq!(heard.collect::<Vec<_>>(), [4, 8, 12]);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use super::PathProfile;
 use super::allowlist::PeerAllowlist;
 use super::error::CLOSE_WRONG_PATH;
 use super::protocols::Protocols;
-use super::raw_key;
+use super::{raw_key, watch};
 use crate::socket::batch::with_spawned_task;
 use crate::socket::paths::PathTable;
 
@@ -160,7 +160,8 @@ async fn handshake(
         Some(config) => incoming.accept_with(Arc::new(config)),
         None => incoming.accept(),
     });
-    let outcome = timeout(ACCEPT_TIMEOUT, connecting?).await.map_err(|_elapsed| AcceptError::TimedOut)?;
+    let connecting = watch::handshake(&paths, peer, connecting?);
+    let outcome = timeout(ACCEPT_TIMEOUT, connecting).await.map_err(|_elapsed| AcceptError::TimedOut)?;
     // A peer that cancels early closes in its first packet. quinn then sets no close timer, and keeps the connection for its idle timeout.
     if let (Err(ConnectionError::ConnectionClosed(_)), Some(task)) = (&outcome, task) {
         task.abort();

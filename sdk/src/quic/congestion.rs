@@ -28,6 +28,7 @@ mod overload;
 mod simulation;
 mod slow_start;
 mod stale_rtt;
+mod stall;
 
 use std::any::Any;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use tokio::sync::{Notify, watch};
 use web_time::Instant;
 
 use crate::socket::jumbo::BASE_PACKET_LEN;
+use crate::socket::paths::Symptom;
 use crowding::Crowding;
 pub(crate) use delivery::Delivery;
 use handshake::HandshakeWindow;
@@ -48,6 +50,7 @@ use loss_cause::LossClassifier;
 use overload::Overload;
 use slow_start::{Exit, MAX_RESUMPTIONS, SlowStart};
 use stale_rtt::StaleRtt;
+use stall::StallDetector;
 
 /// How much data a connection may send on a new path before the losses on the old one are known.
 const REOPENED_BYTES: u64 = 64 << 10;
@@ -74,6 +77,7 @@ impl ControllerFactory for Factory {
             handshake: HandshakeWindow::default(),
             crowding: Crowding::default(),
             loss: LossMeter::default(),
+            stall: StallDetector::default(),
             classifier: LossClassifier::default(),
             overload: Overload::default(),
             slow_start: Some(SlowStart::default()),
@@ -104,6 +108,7 @@ pub(super) struct Signals {
     sent: Notify,
     activity: Notify,
     heavy_loss: Notify,
+    stall: Notify,
     rtt_inflated: Notify,
     acknowledged: watch::Sender<Option<Instant>>,
 }
@@ -163,9 +168,12 @@ impl Signals {
         self.activity.notified().await;
     }
 
-    /// Waits until much of the data has been lost for seconds. For one task only.
-    pub(super) async fn heavy_loss(&self) {
-        self.heavy_loss.notified().await;
+    /// Waits for a sign that the path is losing data. For one task only.
+    pub(super) async fn symptom(&self) -> Symptom {
+        tokio::select! {
+            () = self.heavy_loss.notified() => Symptom::HeavyLoss,
+            () = self.stall.notified() => Symptom::Stall,
+        }
     }
 
     /// The time at which the newest acknowledged packet was sent. It is updated from now on.
@@ -195,6 +203,7 @@ struct PathController {
     handshake: HandshakeWindow,
     crowding: Crowding,
     loss: LossMeter,
+    stall: StallDetector,
     classifier: LossClassifier,
     overload: Overload,
     /// `None` after the first congestion event.
@@ -253,6 +262,10 @@ impl Controller for PathController {
             self.reset(now);
         }
 
+        if self.stall.on_sent(now, bytes) {
+            self.signals.stall.notify_one();
+        }
+
         self.signals.in_flight.fetch_add(bytes, Relaxed);
         self.handshake.on_sent(bytes);
         self.signals.delivery.on_sent();
@@ -268,6 +281,7 @@ impl Controller for PathController {
         }
         self.stale_rtt.on_ack(sent, rtt.get());
         self.handshake.on_ack(bytes);
+        self.stall.on_ack(bytes);
         self.loss.acknowledged += bytes;
         self.signals.delivery.on_ack(bytes);
         if !self.signals.acknowledged.is_closed() {

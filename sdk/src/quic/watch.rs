@@ -13,6 +13,7 @@
 //!   peer has dropped the connection.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 
 use meetpoint_io::time::{sleep, timeout};
@@ -26,7 +27,7 @@ use super::datagrams::nudge;
 use super::{SessionInfo, phrases};
 use crate::clock;
 use crate::socket::mux::Mux;
-use crate::socket::paths::{PathTable, Route};
+use crate::socket::paths::{PathTable, Route, Symptom};
 
 /// How long a connection waits for a new path, unless the node is set to something else. That is enough to punch one a few times.
 pub(crate) const PATH_LOSS_TIMEOUT: Duration = Duration::from_secs(40);
@@ -47,6 +48,9 @@ const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two copies of a handshake's last flight. After a longer silence, the agent
 /// would suspect that a firewall blocks QUIC.
 const FLIGHT_INTERVAL: Duration = Duration::from_millis(750);
+
+/// How long a handshake may take before the path is suspected of dropping large packets.
+const HANDSHAKE_STALL_TIME: Duration = Duration::from_secs(2);
 
 /// The most probes on one path. Correcting the estimate after an outage of a day takes about 90.
 const MAX_PROBES: usize = 128;
@@ -71,7 +75,7 @@ pub(super) fn lost(
         tokio::select! {
             never = complete_handshake(&mux, &peer, &connection) => match never {},
             never = follow(paths, &peer, &connection, route) => match never {},
-            never = report_losses(paths, peer, &connection) => match never {},
+            never = report_symptoms(paths, peer, &connection) => match never {},
             () = paths.wait_for_sustained_path_loss(&peer, path_loss_timeout) => phrases::PATH_LOST,
             () = paths.wait_for_sustained_departure(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => phrases::PEER_LEFT,
             () = unanswered_goodbye(paths, &peer, &connection) => phrases::PEER_LEFT,
@@ -230,11 +234,22 @@ async fn resume(connection: &Connection, mut probe: &'static [u8]) {
     }
 }
 
-async fn report_losses(paths: &PathTable, peer: NodeId, connection: &Connection) -> Infallible {
+async fn report_symptoms(paths: &PathTable, peer: NodeId, connection: &Connection) -> Infallible {
     let signals = Signals::of(connection);
     loop {
-        signals.heavy_loss().await;
-        paths.mark_lossy(peer);
+        paths.report(peer, signals.symptom().await);
+    }
+}
+
+/// Runs a handshake, and reports a stall while it is overdue. Its packets are large, and quinn does
+/// not expose a connection's signals until the handshake is complete.
+pub(super) async fn handshake<T>(paths: &PathTable, peer: NodeId, handshake: impl Future<Output = T>) -> T {
+    let mut handshake = pin!(handshake);
+    loop {
+        match timeout(HANDSHAKE_STALL_TIME, &mut handshake).await {
+            Ok(outcome) => return outcome,
+            Err(_) => paths.report(peer, Symptom::Stall),
+        }
     }
 }
 

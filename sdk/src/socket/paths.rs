@@ -86,6 +86,16 @@ pub(crate) struct PacketCounts {
     pub(crate) has_data: bool,
 }
 
+/// A problem of one connection. The packet counts do not reveal it if other connections to the same
+/// peer are working.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Symptom {
+    /// Much of the data has been lost for seconds.
+    HeavyLoss,
+    /// Large packets are not being acknowledged.
+    Stall,
+}
+
 /// The paths of all peers. The driver writes to the table, and the socket reads from it.
 #[derive(Debug)]
 pub(crate) struct PathTable {
@@ -93,8 +103,8 @@ pub(crate) struct PathTable {
     table: RwLock<Table>,
     /// The peers whose counters the driver is polling. This is locked after `table`.
     watched: parking_lot::Mutex<SortedSet<NodeId>>,
-    /// Peers with a connection that is experiencing heavy packet loss.
-    lossy: parking_lot::Mutex<SortedSet<NodeId>>,
+    /// The symptoms that the driver has not read yet.
+    symptoms: parking_lot::Mutex<SortedSet<(NodeId, Symptom)>>,
     /// Notified when data is sent to a peer that the driver is not watching.
     activity: Notify,
     /// Notified when a peer gains or loses its path, departs, or restarts.
@@ -188,7 +198,7 @@ impl PathTable {
             max_peers,
             table: RwLock::default(),
             watched: parking_lot::Mutex::default(),
-            lossy: parking_lot::Mutex::default(),
+            symptoms: parking_lot::Mutex::default(),
             activity: Notify::new(),
             changed: KeyedNotify::default(),
         }
@@ -285,7 +295,7 @@ impl PathTable {
     pub(crate) fn forget(&self, peer: &NodeId) {
         self.table.write().forget(peer);
         self.watched.lock().remove(peer);
-        self.lossy.lock().remove(peer);
+        self.symptoms.lock().retain(|(id, _)| id != peer);
     }
 
     /// Records whether the server reported the peer as offline (`Some`) or online (`None`).
@@ -409,14 +419,14 @@ impl PathTable {
         counts
     }
 
-    /// Records that a connection to `peer` is experiencing heavy packet loss.
-    pub(crate) fn mark_lossy(&self, peer: NodeId) {
-        self.lossy.lock().insert(peer);
+    /// Records a symptom of a connection to `peer`.
+    pub(crate) fn report(&self, peer: NodeId, symptom: Symptom) {
+        self.symptoms.lock().insert((peer, symptom));
     }
 
-    /// Returns the peers that were recorded as lossy since the last call.
-    pub(crate) fn take_lossy(&self) -> SortedSet<NodeId> {
-        std::mem::take(&mut self.lossy.lock())
+    /// Returns the symptoms that were reported since the last call.
+    pub(crate) fn take_symptoms(&self) -> SortedSet<(NodeId, Symptom)> {
+        std::mem::take(&mut self.symptoms.lock())
     }
 
     /// Excludes a peer from [`Self::packet_counts`] until data is sent to it again.

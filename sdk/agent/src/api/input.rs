@@ -143,6 +143,11 @@ pub enum Input<'a> {
         /// The peer.
         peer: NodeId,
     },
+    /// QUIC packets are arriving from this peer. Repeat this input every two seconds while they do.
+    Heard {
+        /// The peer.
+        peer: NodeId,
+    },
     /// Data is being sent to this peer, and its responses are overdue.
     Unheard {
         /// The peer.

@@ -48,6 +48,12 @@ const MAX_UNANSWERED: u32 = 10;
 /// stalled hub gave up their paths, it could not introduce them again before their connections time
 /// out. With the regular interval, this is the limit of RFC 7675.
 const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long the selected pair may be unresponsive while the peer's data still arrives. If a link
+/// slows down, checks wait behind all the data in its queue. There must be a limit, because the
+/// source of that data could be forged.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the peer's data counts as arriving after the driver has reported it.
+const DATA_TIMEOUT: Duration = Duration::from_secs(4);
 /// The number of consecutive unanswered checks after which another pair is selected if possible.
 /// Reaching this limit usually takes two seconds, and the unresponsive pair continues to be
 /// checked. With 25% loss in each direction, a false positive occurs every few minutes and is
@@ -183,6 +189,8 @@ pub(super) struct Pairs {
     direct_since: Option<Instant>,
     /// When the path stops counting as busy, unless the driver reports more traffic.
     busy_until: Option<Instant>,
+    /// When the driver last reported that the peer's data is arriving.
+    data_at: Option<Instant>,
     /// The peer's relayed addresses, oldest first.
     relays: Vec<SocketAddr>,
     /// The relays that the server has chosen for this path, best first.
@@ -500,6 +508,10 @@ impl Pairs {
         self.hasten_consent(now);
     }
 
+    pub(super) fn on_data(&mut self, now: Instant) {
+        self.data_at = Some(now);
+    }
+
     /// Postpones this node's consent check on an idle pair after the peer has checked it.
     ///
     /// The peer's check and the response refresh both NAT mappings, so whichever node checks first
@@ -598,6 +610,14 @@ impl Pairs {
         stream_lag: Duration,
         is_repair_queued: bool,
     ) -> Option<(CandidatePair, u32)> {
+        let extended_timeout = if self.data_at.is_some_and(|at| now < at + DATA_TIMEOUT) {
+            QUEUE_TIMEOUT
+        } else if is_repair_queued {
+            OVERLOAD_TIMEOUT
+        } else {
+            Duration::ZERO
+        };
+
         while let Some(pair) = self.consent.pop_due(now) {
             let is_redundant = self.is_redundant(now, pair);
             let Some(valid) = self.valid.get_mut(&pair) else { continue };
@@ -606,9 +626,8 @@ impl Pairs {
             let interval = CONSENT_RETRY_INTERVAL.max(self.delay.peak()).max(lag);
 
             let extensions = (valid.unanswered + 1).saturating_sub(MAX_UNANSWERED);
-            let may_extend = is_repair_queued
-                && self.selected == Some(pair)
-                && interval * MAX_UNANSWERED + MAX_DELAY * extensions <= OVERLOAD_TIMEOUT;
+            let may_extend = self.selected == Some(pair)
+                && interval * MAX_UNANSWERED + MAX_DELAY * extensions <= extended_timeout;
 
             if (extensions > 0 && !may_extend) || is_redundant {
                 if !self.chosen.is_empty() {

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// The size of a packet's header, its authentication tag and the header of a `STREAM` frame.
 const PACKET_OVERHEAD: u64 = 36;
 /// Shorter packets may contain only probes and acknowledgments.
-const MIN_DATA_PACKET_LEN: u64 = 256;
+pub(super) const MIN_DATA_PACKET_LEN: u64 = 256;
 
 /// The delivery counters of one connection.
 #[derive(Debug, Default)]

@@ -221,6 +221,11 @@ impl Client {
                 self.note_stream_timeout(now);
                 self.probe(env, now);
             }
+            // A queue may be delaying the response. A silent allocation is already being replaced,
+            // and is released once no path uses it.
+            (TurnRequest::Refresh(lifetime), TIMED_OUT) if self.is_granted() && self.is_silent => {
+                self.start_request(env, now, TurnRequest::Refresh(lifetime), 0);
+            }
             // Only the response to this request contains the next ticket.
             (TurnRequest::Follow { .. }, TIMED_OUT) if self.is_stream() => {
                 self.note_stream_timeout(now);
