@@ -21,6 +21,12 @@ impl Line {
         Self { bits_per_second, buffer, free_at: Duration::ZERO }
     }
 
+    /// Changes the rate for further packets. The buffer keeps its size in bytes.
+    pub(crate) fn set_rate(&mut self, bits_per_second: u64) {
+        self.buffer = self.buffer.mul_f64(self.bits_per_second as f64 / bits_per_second as f64);
+        self.bits_per_second = bits_per_second;
+    }
+
     /// Queues a datagram and returns its delay, or `None` if the buffer is full.
     pub(crate) fn send_datagram(&mut self, now: Duration, len: usize) -> Option<Duration> {
         (self.free_at <= now + self.buffer).then(|| self.send_segment(now, len))

@@ -276,6 +276,7 @@ impl World {
     /// The registry: there is one token, and it admits every node that has it.
     fn admit(&mut self, request: AdmitRequest) {
         let AdmitRequest { conn, node, presence: session, admission, pass, .. } = request;
+        self.registered.insert(node);
         if let Some(pass) = pass {
             return self.admit_with_pass(conn, node, &session, &pass);
         }

@@ -186,6 +186,8 @@ pub struct World {
     pub is_broker_stalled: bool,
     /// The number of introductions that the server has made.
     pub introductions: u64,
+    /// The nodes that the server's registry would contain.
+    pub(super) registered: BTreeSet<NodeId>,
     /// The machines of whole nodes, and their connections to the server.
     pub(super) live: Attached,
     /// When the latest pass of each node expires, in seconds since 1970.
@@ -253,6 +255,7 @@ impl World {
             is_server_offline: false,
             is_broker_stalled: false,
             introductions: 0,
+            registered: BTreeSet::new(),
             live: Attached::default(),
             passes: BTreeMap::new(),
         };
@@ -313,7 +316,7 @@ impl World {
         self.broker.handle(at, meetpoint_broker::Input::Wall { unix_ms });
         self.tell_relay();
         self.broker.handle(at, meetpoint_broker::Input::Cluster(self.cluster.clone()));
-        let nodes = Some(self.nodes.iter().map(|node| node.id).collect());
+        let nodes = Some(self.registered.iter().copied().collect());
         self.broker
             .handle(at, meetpoint_broker::Input::EarlierNodes { cluster: self.cluster.name.clone(), nodes });
         self.tell_seeds();
@@ -370,6 +373,12 @@ impl World {
         site.one_way = one_way;
         site.uplink = uplink;
         site.downlink = downlink;
+    }
+
+    /// Changes the rate of both lines of a site's access link.
+    pub fn set_rate(&mut self, site: usize, bits_per_second: u64) {
+        self.sites[site].uplink.set_rate(bits_per_second);
+        self.sites[site].downlink.set_rate(bits_per_second);
     }
 
     /// Cuts a site off from the internet, or connects it again.

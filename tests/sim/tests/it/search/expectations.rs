@@ -119,7 +119,11 @@ impl Pair<'_> {
 
     /// Returns whether a node may lack its session although the server is running.
     pub(super) fn may_be_offline(&self, span: &Span) -> bool {
-        let faults = self.faults().filter(|fault| fault.kind.group().is_some() || self.expels(fault));
+        let needs_relay = self.groups().iter().any(|group| group.nat.is_blocked());
+        let faults = self.faults().filter(|fault| {
+            let is_rejected = self.expels(fault) || (needs_relay && fault.kind == FaultKind::RelayDisabled);
+            fault.kind.group().is_some() || is_rejected
+        });
         let mut spans =
             faults.map(Fault::span).chain(self.downtime.iter().filter(|down| !down.start.is_zero()).cloned());
 
@@ -163,6 +167,19 @@ impl Pair<'_> {
             }
             _ => false,
         }
+    }
+
+    /// Returns how long connecting may take, if the relay was available through all faults.
+    pub(super) fn connect_timeout(&self) -> Option<Duration> {
+        let has_fallback = |fault: &Fault| {
+            matches!(fault.kind, FaultKind::UdpBlocked(_) | FaultKind::LargePacketsDropped(_))
+                && fault.span().start >= RECOVERY_TIME
+        };
+        let is_always_reachable = self.plan.has_relay()
+            && self.faults().all(has_fallback)
+            && !self.has_restarted(&(Duration::ZERO..Duration::MAX));
+
+        (is_always_reachable && self.is_unhurried()).then(|| 3 * RECOVERY_TIME + self.rush_time())
     }
 
     /// G3: returns by when a response must arrive on a connection that was opened at `opened`.
@@ -236,7 +253,11 @@ impl Pair<'_> {
 
         let cut = |fault: &Fault| match fault.kind {
             // The connection falls back to the relay.
-            FaultKind::UdpBlocked(_) if self.plan.has_relay() => Some(fault.span().start..fault.span().start),
+            FaultKind::UdpBlocked(_) | FaultKind::LargePacketsDropped(_) if self.plan.has_relay() => {
+                Some(fault.span().start..fault.span().start)
+            }
+            // Data keeps flowing. However, a slow link delays the recovery from any other fault.
+            FaultKind::Throttled(_) if self.faults().count() == 1 => None,
             // A direct path that has settled does not depend on the server.
             kind if kind.group().is_none() && self.must_be_direct() && !self.expels(fault) => unsettled
                 .iter()
@@ -340,7 +361,10 @@ fn has_capacity(plan: &Plan, node: NodeIndex) -> bool {
     let keeps_paths = |fault: &Fault| matches!(fault.kind, FaultKind::Frozen(_)) && fault.for_ms < 25_000;
     let stalls_once = plan.faults.len() <= 1 && plan.faults.iter().all(keeps_paths);
 
-    has_cpu && has_link && (peers <= MAX_SMALL_GROUP as u64 || stalls_once)
+    let is_throttled =
+        plan.faults.iter().any(|fault| fault.kind == FaultKind::Throttled(plan.group_of(node)));
+
+    has_cpu && has_link && !is_throttled && (peers <= MAX_SMALL_GROUP as u64 || stalls_once)
 }
 
 fn peer_count(plan: &Plan, node: NodeIndex) -> u64 {

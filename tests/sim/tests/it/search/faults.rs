@@ -12,6 +12,11 @@ use super::nodes;
 use super::plan::{Fault, FaultKind, Plan};
 use super::stage::Stage;
 
+/// The longest UDP payload during [`FaultKind::LargePacketsDropped`].
+const MAX_SMALL_PAYLOAD: usize = 1_100;
+/// The rate of a link during [`FaultKind::Throttled`].
+const THROTTLED_KBIT_PER_S: u64 = 200;
+
 /// Runs until the last fault has ended.
 pub(super) async fn inject(stage: &Arc<Stage>) {
     let plan = &stage.plan;
@@ -70,6 +75,12 @@ fn update_links(plan: &Plan, now: Duration, world: &mut World) {
     for (site, group) in plan.groups.iter().enumerate() {
         world.block_udp(site, group.nat.is_blocked() || plan.is_active(FaultKind::UdpBlocked(site), now));
         world.set_offline(site, plan.is_active(FaultKind::Outage(site), now));
+
+        let drops_large_packets = plan.is_active(FaultKind::LargePacketsDropped(site), now);
+        world.limit_payload(site, if drops_large_packets { MAX_SMALL_PAYLOAD } else { usize::MAX });
+
+        let is_throttled = plan.is_active(FaultKind::Throttled(site), now);
+        world.set_rate(site, 1_000 * if is_throttled { THROTTLED_KBIT_PER_S } else { group.kbit_per_s });
     }
 }
 

@@ -209,7 +209,9 @@ impl Generator {
             _ if rng.chance(upload_permille) => ProgramKind::Upload(upload(rng, max_len)),
             0 => ProgramKind::Datagrams { every_ms },
             1 => ProgramKind::Farewell { len: rng.pick(&[100, 300_000]).min(max_len / 4) as usize },
-            2 | 3 if nodes <= 2 => ProgramKind::Room { every_ms: every_ms.max(1_000) },
+            2 | 3 if nodes <= 2 => {
+                ProgramKind::Room { every_ms: every_ms.max(1_000), stagger_ms: rng.pick(&[0, 1_000, 4_000]) }
+            }
             _ => ProgramKind::Echo { len: rng.pick(&[20, 1_000, 1_000, 8_000]), every_ms },
         };
 
@@ -234,6 +236,13 @@ impl Generator {
         kinds.extend(
             [FaultKind::UdpBlocked(group), FaultKind::Outage(group), FaultKind::Frozen(group)].repeat(2),
         );
+        if self.plan.has_relay() {
+            kinds.extend([FaultKind::LargePacketsDropped(group); 2]);
+        }
+        // The checks of a crowd would fill a throttled link by themselves.
+        if self.plan.node_count() <= 3 {
+            kinds.extend([FaultKind::Throttled(group); 2]);
+        }
         match self.plan.server.kind {
             ServerKind::InOffice => kinds.extend([FaultKind::SeedMissing; 4]),
             ServerKind::Public => kinds.extend([FaultKind::ServerOutage, FaultKind::ServerFrozen]),

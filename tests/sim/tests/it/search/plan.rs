@@ -104,6 +104,9 @@ pub(super) enum ProgramKind {
     /// Broadcasts in a room, which the nodes of both groups enter.
     Room {
         every_ms: u64,
+        /// The time between the entries of two consecutive nodes.
+        #[serde(default)]
+        stagger_ms: u64,
     },
     /// A write to a dialed stream, directly followed by the node's shutdown.
     Farewell {
@@ -145,6 +148,10 @@ pub(super) struct Fault {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(super) enum FaultKind {
     UdpBlocked(GroupIndex),
+    /// The link drops full-size UDP packets, but forwards connectivity checks and short messages.
+    LargePacketsDropped(GroupIndex),
+    /// The link becomes very slow, but keeps its buffer.
+    Throttled(GroupIndex),
     Outage(GroupIndex),
     NatRestarted(GroupIndex),
     NewPublicAddress(GroupIndex),
@@ -166,6 +173,8 @@ impl FaultKind {
     pub(super) fn group_mut(&mut self) -> Option<&mut GroupIndex> {
         match self {
             Self::UdpBlocked(group)
+            | Self::LargePacketsDropped(group)
+            | Self::Throttled(group)
             | Self::Outage(group)
             | Self::NatRestarted(group)
             | Self::NewPublicAddress(group)

@@ -7,9 +7,11 @@ mod room;
 mod upload;
 
 use std::fmt::Display;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use meetpoint::{Builder, CloseReason, ConnectError, Connection, Node, Protocol};
 use meetpoint_lab::rng::SeededRng;
 use meetpoint_sim::live::Process;
@@ -100,7 +102,10 @@ pub(super) fn start(context: &Context) {
             (ProgramKind::Farewell { len }, false) => {
                 role.run("farewell", move |role| farewell::run(role, len));
             }
-            (ProgramKind::Room { every_ms }, _) => role.run("room", move |role| room::run(role, every_ms)),
+            (ProgramKind::Room { every_ms, stagger_ms }, _) => {
+                let starts_at = role.starts_at + Duration::from_millis(stagger_ms * context.index as u64);
+                Role { starts_at, ..role }.run("room", move |role| room::run(role, every_ms));
+            }
         }
     }
 }
@@ -118,10 +123,13 @@ impl Context {
         F: Future<Output = ()> + Send + 'static,
     {
         let call = self.stage.track(&self.process, format!("{description} on node {}", self.index));
-        let task = task(self.clone());
+        let task = AssertUnwindSafe(task(self.clone())).catch_unwind();
+        let context = self.clone();
 
         self.process.spawn(async move {
-            task.await;
+            if task.await.is_err() {
+                context.violate("a program panics", "see the message above");
+            }
             drop(call);
         });
     }
@@ -191,9 +199,14 @@ impl Role {
 
     /// Connects to the server, and retries transient errors as the manual recommends.
     async fn connect(&self, protocol: &Protocol) -> Option<Link> {
+        let first_attempt_at = self.context.stage.now();
+
         while self.context.should_continue() {
             let started_at = self.context.stage.now();
-            match protocol.connect_when_present(name(self.server)).await {
+            let result = protocol.connect_when_present(name(self.server)).await;
+            self.check_connect_time(first_attempt_at);
+
+            match result {
                 Ok(connection) => {
                     self.context.note(format_args!("connects to node {}", self.server));
                     return Some(Link { requested_at: started_at, ..Link::new(self, connection) });
@@ -203,6 +216,15 @@ impl Role {
             }
         }
         None
+    }
+
+    fn check_connect_time(&self, first_attempt_at: Duration) {
+        let Context { stage, index, .. } = &self.context;
+        let elapsed = stage.now() - first_attempt_at;
+
+        if stage.pair(*index, self.server).connect_timeout().is_some_and(|timeout| elapsed > timeout) {
+            self.context.violate("a connection opens too late", format_args!("after {elapsed:.1?}"));
+        }
     }
 
     /// Checks the error of a connection attempt, and returns whether another one must succeed.

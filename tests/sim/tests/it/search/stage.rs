@@ -155,6 +155,7 @@ impl Stage {
 
     /// Adds an entry to the timeline.
     pub(super) fn note(&self, text: impl Display) {
+        tracing::info!(target: "timeline", "{text}");
         self.outcome.lock().timeline.push((self.now(), text.to_string()));
     }
 

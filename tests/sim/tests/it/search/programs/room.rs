@@ -34,6 +34,8 @@ pub(super) struct Records {
 struct Traffic {
     /// The messages that were sent after the sender had seen the receiver in the room.
     sent: Vec<u64>,
+    /// The receiver's order, as the sender last saw it.
+    order: Option<u64>,
     received: BTreeSet<u64>,
     reported_missed: u64,
     /// When the receiver first saw the sender in the room, and when it last learned of a gap.

@@ -66,6 +66,7 @@ fn apply(role: &Role, view: &mut View, event: RoomEvent) {
         RoomEvent::Joined(member) => {
             let node = index_of(&member.name);
             role.record(node, role.context.index, |traffic| _ = traffic.seen_at.get_or_insert(role.now_ms()));
+            forget_unconfirmed_stay(role, node, member.order);
 
             if view.insert(node, member.order).is_some_and(|order| order != member.order) {
                 role.context.violate("a restart is not reported as a departure", format_args!("node {node}"));
@@ -74,6 +75,19 @@ fn apply(role: &Role, view: &mut View, event: RoomEvent) {
         RoomEvent::Left(member) => _ = view.remove(&index_of(&member.name)),
         _ => {}
     }
+}
+
+/// If the server's confirmation is lost, a node enters again. Its program was never in the room
+/// during the first stay, so the messages for that stay need not be kept.
+fn forget_unconfirmed_stay(role: &Role, node: NodeIndex, order: u64) {
+    let stays = &role.context.stage.records.rooms.members.0;
+    let confirmed = stays.lock().get(&(role.number, node)).map(|stay| stay.order);
+
+    role.record(role.context.index, node, |traffic| {
+        if traffic.order.replace(order).is_some_and(|old| old != order && Some(old) != confirmed) {
+            traffic.sent.clear();
+        }
+    });
 }
 
 /// A complete list contains each member that entered earlier, whatever has happened to the server.
