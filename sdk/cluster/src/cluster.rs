@@ -240,7 +240,7 @@ impl Cluster {
     }
 
     /// Shuts this member down gracefully. It stops accepting messages, which `/health` reports, and
-    /// waits for sent messages, publications and running requests, unless none of them completes
+    /// waits for sent messages, publications and running requests, unless they make no progress
     /// for ten seconds. Then it notifies the other members and leaves the server. A seed also stops
     /// its server.
     pub async fn stop(&self) {

@@ -7,6 +7,7 @@
 //! * `answer`: requests. `kept`: messages that the servers keep.
 //! * `connections`: the QUIC connections that carry the streams.
 //! * `transfer`: streams for data that is longer than a message.
+//! * `drain`: the work that a stopping member waits for.
 //! * `gossip`: topics and shared state.
 //! * `names`, `rules`: which names the program takes, and from whom.
 //! * `counters`: for metrics. `trace`: OpenTelemetry's context.
@@ -18,6 +19,7 @@
 mod answer;
 mod connections;
 mod counters;
+mod drain;
 mod frame;
 mod gossip;
 mod kept;
@@ -42,7 +44,6 @@ use meetpoint_cluster_machine::{Inbox, Member as MemberRecord, Standing};
 use meetpoint_proto::NodeName;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, oneshot};
-use tokio::time::sleep;
 
 use crate::event::Event;
 use crate::member::Member;
@@ -51,6 +52,7 @@ use answer::{InboundRequests, PendingRequests, ReplySlot};
 use connections::Connections;
 use counters::Counters;
 pub use counters::MessageCounters;
+pub(crate) use drain::DrainGuard;
 use frame::Head;
 pub(crate) use gossip::Gossip;
 pub use gossip::{State as SharedState, StateChange, StateChanges, Subscription, TopicMessage};
@@ -76,17 +78,9 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RECEIVED_LEN: usize = 64 << 20;
 /// The memory that such a message uses in addition to its payload.
 const RECEIVED_OVERHEAD_LEN: usize = 256;
-/// How long a member that stops waits without completing any of its remaining work.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval between two checks whether a drain is complete.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The inbox of one lane of a peer. It outlives the lane's streams.
 type SharedInbox = Arc<Mutex<Inbox>>;
-
-/// A guard for work that a stopping member waits for: messages, answers, streams. Its clones are the count. Gossip has one only
-/// at its publisher, because other members repair the rest.
-pub(crate) type DrainGuard = Arc<()>;
 
 /// The messages of one member. Clones are the same.
 #[derive(Debug, Clone)]
@@ -158,38 +152,8 @@ impl Messenger {
         Ok(messenger)
     }
 
-    /// Refuses new messages, and waits until those that were sent are taken, and requests answered.
-    pub(crate) async fn drain(&self) {
-        self.0.is_leaving.store(true, Relaxed);
-        self.0.mailboxes.stop_waiting();
-        self.0.streams.stop_waiting();
-
-        let remaining = || Arc::strong_count(&self.0.drain_guard) - 1;
-        let mut fewest = remaining();
-        let mut progress_at = Instant::now();
-        while fewest > 0 {
-            if progress_at.elapsed() >= DRAIN_TIMEOUT {
-                return tracing::warn!(
-                    count = fewest,
-                    "stopping although messages or responses have not been confirmed for {DRAIN_TIMEOUT:?}"
-                );
-            }
-
-            sleep(POLL_INTERVAL).await;
-            if remaining() < fewest {
-                fewest = remaining();
-                progress_at = Instant::now();
-            }
-        }
-    }
-
     pub(crate) fn is_leaving(&self) -> bool {
         self.0.is_leaving.load(Relaxed)
-    }
-
-    /// A guard that delays [`Messenger::drain`] as long as it is held.
-    pub(crate) fn drain_guard(&self) -> DrainGuard {
-        self.0.drain_guard.clone()
     }
 
     /// The connections for messages: with whom, and what they have carried.

@@ -20,7 +20,7 @@ struct Sites {
     /// The threads of each runtime are on its machine.
     runtimes: [Runtime; 2],
     server: Server,
-    _hosts: [Host; 2],
+    hosts: [Host; 2],
     _data: TempDir,
     _lab: Lab,
 }
@@ -36,7 +36,7 @@ impl Sites {
             succeeds(&mut limit_upload(host, Some("20mbit")));
             host.run_in(|| Runtime::new().unwrap()).unwrap()
         });
-        Some(Self { runtimes, server, _hosts: hosts, _data: data, _lab: lab })
+        Some(Self { runtimes, server, hosts, _data: data, _lab: lab })
     }
 
     async fn start(&self, site: usize, name: &str) -> Cluster {
@@ -163,5 +163,24 @@ fn a_stop_delivers_the_result_of_the_last_call() {
         member.state().delete("key").await.unwrap();
         member.stop().await;
         assert_eq!(changes.next().await.unwrap(), ("key".to_owned(), None));
+    });
+}
+
+#[test]
+fn a_stop_waits_for_a_long_transmission_but_not_for_a_stuck_program() {
+    let Some(sites) = Sites::build("a_stop_waits_for_a_long_transmission") else { return };
+    succeeds(&mut limit_upload(&sites.hosts[1], Some("500kbit")));
+
+    sites.run(async {
+        let [ada, bea] = sites.pair().await;
+        let _unread = ada.receive("ignored").unwrap();
+        let mut jobs = ada.receive("job").unwrap();
+        let payload = Bytes::from(vec![0; 1 << 20]);
+
+        bea.try_send("ada", Message::new("ignored", "")).unwrap();
+        bea.try_send("ada", Message::new("job", payload.clone())).unwrap();
+        let ((), job) = tokio::join!(bea.stop(), jobs.next());
+
+        assert_eq!(job.unwrap().payload, payload);
     });
 }

@@ -28,7 +28,7 @@ pub fn shell(host: &Host, script: &str) -> String {
 pub fn limit_upload(host: &Host, rate: Option<&str>) -> Command {
     let root = format!("dev $(ip -o -4 addr show to {} | cut -d ' ' -f 2) root", host.addr());
     let script = match rate {
-        Some(rate) => format!("tc qdisc add {root} tbf rate {rate} burst 16k latency 50ms"),
+        Some(rate) => format!("tc qdisc replace {root} tbf rate {rate} burst 16k latency 50ms"),
         None => format!("tc qdisc del {root}"),
     };
     let mut command = host.command("sh");

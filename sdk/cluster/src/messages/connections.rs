@@ -106,6 +106,12 @@ impl Connections {
         self.open().len()
     }
 
+    /// Returns the bytes that the open connections have sent and received.
+    pub(super) fn traffic(&self) -> u64 {
+        let stats = self.open().into_iter().map(|shared| shared.connection.stats());
+        stats.map(|stats| stats.sent_bytes + stats.received_bytes).sum()
+    }
+
     pub(super) fn stats(&self) -> Vec<(NodeId, PathInfo, ConnectionStats)> {
         let open = self.open().into_iter().filter(|shared| !shared.is_low);
         let all = open.map(|shared| {
