@@ -330,11 +330,7 @@ impl Agent {
             Input::CancelConnect { request } => self.cancel_connect(request),
             Input::Busy { peer } => self.feed_path(now, peer, path::Input::Busy),
             Input::Stranded { peer, is_stranded } => self.set_stranded(now, peer, is_stranded),
-            Input::Heard { peer } => {
-                if let Some(peer) = self.peers.get_mut(&peer) {
-                    peer.path.on_data(now);
-                }
-            }
+            Input::Heard { peer } => self.on_peer_data(now, peer),
             Input::Unheard { peer } => self.feed_path(now, peer, path::Input::Unheard),
             Input::Paused { peer } => self.feed_path(now, peer, path::Input::Paused),
             Input::ProbeSize { peer, is_doubted } => {

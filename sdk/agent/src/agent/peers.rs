@@ -294,6 +294,13 @@ impl Agent {
         self.with_path(now, peer, |path, cx| path.handle(now, cx, input));
     }
 
+    /// Records that a peer's data is arriving. This is frequent, so it bypasses [`Self::feed_path`].
+    pub(super) fn on_peer_data(&mut self, now: Instant, peer: NodeId) {
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.path.on_data(now);
+        }
+    }
+
     /// Passes an input to every path.
     pub(super) fn feed_paths(&mut self, now: Instant, input: impl Fn() -> Input<'static>) {
         let peers: Vec<NodeId> = self.peers.keys().copied().collect();
