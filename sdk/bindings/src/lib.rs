@@ -42,6 +42,8 @@ pub use endpoint::Endpoint;
 pub use exit::leave_all;
 pub use failure::{Failure, Kind};
 pub use listener::Listener;
+#[cfg(not(target_family = "wasm"))]
+pub use log::print_warnings;
 pub use room::{Room, RoomEvents};
 pub use runtime::runtime;
 pub use settings::{builder, new_key};

@@ -11,7 +11,22 @@ const VARIABLE: &str = "MEETPOINT_LOG";
 
 /// Writes log messages to standard error if the environment sets a log level.
 pub(crate) fn init_from_env() {
-    let Some(levels) = env::var(VARIABLE).ok().filter(|levels| !levels.is_empty()) else { return };
+    if let Some(levels) = levels_from_env() {
+        init(&levels);
+    }
+}
+
+/// Writes warnings to standard error, unless the environment sets another log level. Call this
+/// before the first use of the runtime.
+pub fn print_warnings() {
+    init(levels_from_env().as_deref().unwrap_or("warn"));
+}
+
+fn levels_from_env() -> Option<String> {
+    env::var(VARIABLE).ok().filter(|levels| !levels.is_empty())
+}
+
+fn init(levels: &str) {
     let warnings = Targets::new().with_default(Level::WARN);
     // A misspelled level parses as the name of a module, and must not hide the warnings.
     let targets = match levels.parse::<Targets>() {

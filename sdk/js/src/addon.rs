@@ -38,6 +38,8 @@ pub struct Session {
 impl Session {
     #[napi(constructor)]
     pub fn new(notify: Notify) -> Result<Self> {
+        // A page shows warnings in its console too.
+        meetpoint_bindings::print_warnings();
         let runtime = meetpoint_bindings::runtime().map_err(|failure| Error::from_reason(failure.text))?;
         let notify = Arc::new(notify);
         report_panics(&notify);

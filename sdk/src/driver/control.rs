@@ -57,6 +57,8 @@ pub(super) struct ServerLink {
     /// Whether the latest channel is a WebSocket on which nothing has arrived. Some proxies allow a
     /// WebSocket to open and then drop its frames, so the next channel tries long polling first.
     is_websocket_silent: bool,
+    /// Whether a permanent failure has been logged since the node last joined.
+    has_warned: bool,
     closes_connections: ClosesConnections,
     /// The seeds in the latest welcome, until the agent has verified it.
     welcome_seeds: (Vec<String>, Option<HostTrust>),
@@ -78,6 +80,7 @@ impl ServerLink {
             server: 0,
             route: None,
             is_websocket_silent: false,
+            has_warned: false,
             closes_connections: Arc::default(),
             welcome_seeds: (Vec::new(), None),
             event_sender,
@@ -343,6 +346,16 @@ impl Driver {
     /// [`Node::server_error`](crate::Node::server_error).
     pub(super) fn set_failure(&mut self, failure: Option<ConnectFailure>) {
         let has_failed = failure.is_some();
+        self.link.has_warned &= has_failed;
+
+        // A member retries forever, so nothing else would tell its user to intervene.
+        if let Some(failure) = failure.as_ref().filter(|failure| failure.is_permanent())
+            && matches!(*self.parts.stage.borrow(), Stage::Joined)
+            && !std::mem::replace(&mut self.link.has_warned, true)
+        {
+            tracing::warn!("failed to rejoin the cluster; retrying: {failure}");
+        }
+
         self.parts.failures.set(self.link.server, failure);
 
         let failures = &self.parts.failures;

@@ -310,6 +310,17 @@ pub(crate) enum ConnectFailure {
     Withdrawn,
 }
 
+impl ConnectFailure {
+    /// Returns whether the failure will recur until somebody changes a setting or the network.
+    pub(crate) fn is_permanent(&self) -> bool {
+        match self {
+            Self::Open(error) => error.is_permanent(),
+            Self::Refused(refusal) => !refusal.code.is_transient(),
+            Self::Broke | Self::Withdrawn => false,
+        }
+    }
+}
+
 impl fmt::Display for ConnectFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use meetpoint::{Connection, Event, Node};
 use meetpoint_proto::JoinToken;
-use meetpoint_test_support::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_test_support::binary::{self, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_test_support::port::free_port;
 use tokio::task::JoinSet;
 
@@ -181,4 +181,19 @@ async fn integrity(data: &Path) -> String {
     let options = SqliteConnectOptions::new().filename(database);
     let mut connection = SqliteConnection::connect_with(&options).await.expect("it opens");
     sqlx::query_scalar("PRAGMA integrity_check").fetch_one(&mut connection).await.expect("an answer")
+}
+
+#[test]
+fn a_node_warns_if_its_server_has_lost_its_data() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let port = free_port();
+    let mut server = Server::on_loopback_at(port, &folder.path().join("old"), &[]);
+    let token = server.join_token();
+    let args = ["--retry-max", "1s"];
+    let mut node = binary::Node::start(Command::new(meetpoint()), &server.url(), "ada", Some(&token), &args);
+    node.event("joined");
+
+    server.process.terminate().expect("a clean end");
+    let _replacement = Server::on_loopback_at(port, &folder.path().join("new"), &[]);
+    node.process.expect_log("failed to rejoin the cluster", STEP_TIMEOUT).expect("a warning");
 }
