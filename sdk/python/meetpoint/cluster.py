@@ -39,12 +39,14 @@ from .members import (
     Expired,
     FoundedAnew,
     Healed,
+    Hotspot,
     Member,
     Missed,
     NameTaken,
     Partition,
     Quorum,
     QuorumRule,
+    Recovered,
     Rejected,
     Suspected,
     TaskFailed,
@@ -69,6 +71,7 @@ __all__ = [
     "Failed",
     "FoundedAnew",
     "Healed",
+    "Hotspot",
     "Late",
     "Lease",
     "LeaseError",
@@ -84,6 +87,7 @@ __all__ = [
     "QuorumError",
     "QuorumRule",
     "Received",
+    "Recovered",
     "Rejected",
     "RequestError",
     "RestartError",
@@ -157,7 +161,7 @@ class Cluster:
         return self
 
     async def stop(self) -> None:
-        """Ends this member in order: it waits until none of its messages has completed for ten seconds, and notifies the others."""
+        """Delivers this member's messages, notifies the other members and shuts down."""
         endpoint = self.node._endpoint
         try:
             await endpoint.flush()
@@ -268,6 +272,7 @@ class Cluster:
         """Sends a message to a member, by its name or id, and waits until its program has taken it.
 
         `priority` is `critical`, `high`, `normal` or `low`. Raises SendError, which says whether it may have been delivered.
+        Calls in concurrent tasks, such as those of `asyncio.gather`, can be delivered in any order.
 
         With `keep` the member may be away: the servers keep the message for up to so many seconds, and this waits only until they have
         stored it. A further kept message with the same member, name and `id` is not stored.

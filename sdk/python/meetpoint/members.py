@@ -12,12 +12,14 @@ __all__ = [
     "Expired",
     "FoundedAnew",
     "Healed",
+    "Hotspot",
     "Member",
     "Missed",
     "NameTaken",
     "Partition",
     "Quorum",
     "QuorumRule",
+    "Recovered",
     "Rejected",
     "Suspected",
     "TaskFailed",
@@ -76,6 +78,30 @@ class Down(MemberEvent):
 
     reason: str
     """`heartbeat_timeout`, `graceful_shutdown`, `removed` or `replaced`."""
+
+
+@dataclass(frozen=True)
+class Recovered(MemberEvent):
+    """This member has taken over its share of a lost member's work."""
+
+    dead_after: float
+    """The seconds from the first suspicion until the member was declared dead."""
+    recovered_after: float
+    """The seconds from the first suspicion until all sessions had moved."""
+    sessions: int
+    """The number of sessions that this member has taken over."""
+
+
+@dataclass(frozen=True)
+class Hotspot(Event):
+    """One key of a service receives so many calls that other members share them."""
+
+    service: str
+    key: str
+    """The key, with bytes that are not valid UTF-8 replaced."""
+    calls_per_second: int
+    members: int
+    """The number of members that share the calls."""
 
 
 class Updated(MemberEvent):

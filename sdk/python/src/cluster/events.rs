@@ -29,7 +29,24 @@ pub(super) fn named(event: &Event) -> (&'static str, String) {
             ("TaskFailed", json!({ "task": failure.task, "reason": failure.reason }))
         }
         Event::Missed(count) => ("Missed", json!({ "count": count })),
-        // Events of sessions and hotspots have no class of their own.
+        Event::Recovered { member: lost, dead_after, recovered_after, sessions } => {
+            let fields = json!({
+                "member": member(lost),
+                "dead_after": dead_after.as_secs_f64(),
+                "recovered_after": recovered_after.as_secs_f64(),
+                "sessions": sessions,
+            });
+            ("Recovered", fields)
+        }
+        Event::Hotspot { service, key, calls_per_second, members } => {
+            let fields = json!({
+                "service": service,
+                "key": String::from_utf8_lossy(key),
+                "calls_per_second": calls_per_second,
+                "members": members,
+            });
+            ("Hotspot", fields)
+        }
         _ => ("Event", json!({})),
     };
     (name, fields.to_string())
