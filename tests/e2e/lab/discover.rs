@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::Command;
 use std::thread;
 
-use meetpoint_lab::{Lab, NatKind};
-use meetpoint_test_support::binary::{Node, Server, meetpoint};
+use meetpoint_lab::{Lab, NatKind, Process};
+use meetpoint_test_support::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_test_support::lab::lab_or_skip;
 
 fn node(server: &Server, args: &[&str]) -> Node {
@@ -179,4 +179,40 @@ fn a_sealed_node_asks_no_registry_outside() {
     assert_eq!(node.exit_code(), Some(4));
     let said = node.process.output().stderr.join("\n");
     assert!(said.contains("20.0.0.1:443 is not a private address"), "{said}");
+}
+
+#[test]
+fn replicated_servers_and_members_discover_a_server_on_the_lan() {
+    let Some(mut lab) = lab_or_skip("replicated_servers_and_members_discover_a_server") else { return };
+    let mut gateway = lab.gateway(NatKind::PortRestricted).expect("a gateway");
+    let data = tempfile::tempdir().expect("a directory");
+    let secret = data.path().join("secret");
+    write(&secret, "a phrase that all servers share");
+
+    let mut serve = |name: &str, more: &[&str]| {
+        let host = lab.host_behind(&mut gateway).expect("a host");
+        let raft_addr = format!("{}:8081", host.addr());
+        let args = ["--raft-addr", &raft_addr, "--secret-file", secret.to_str().expect("a path")];
+        let server =
+            Server::start(host.command(meetpoint()), &data.path().join(name), &[&args, more].concat());
+        (Server { http: (host.addr(), 8080).into(), ..server }, host)
+    };
+    let (first, first_host) = serve("first", &["--announce", "--announce-interval", "200ms"]);
+    let others = ["mdns", "multicast"].map(|method| serve(method, &["--join", method]));
+
+    for (server, _) in &others {
+        server.process.expect_log("joined the replicated servers", STEP_TIMEOUT).expect("it joins");
+    }
+
+    let (_, created) = first.operate(&first_host, "POST", "/v1/clusters/default/secrets", "{}");
+    let _members = [("ada", "mdns"), ("bea", "multicast")].map(|(name, method)| {
+        let mut command = others[0].1.command(meetpoint());
+        command.current_dir(data.path()).env("CLUSTER_SECRET", created["value"].as_str().expect("a secret"));
+        command.args(["cluster", "start", "--name", name, "--discover", method]);
+        command.arg("--socket").arg(data.path().join(name).with_extension("sock"));
+
+        let member = Process::spawn(name, &mut command).expect("it starts");
+        first.process.expect_log(&format!("name={name}"), STEP_TIMEOUT).expect("it joins");
+        member
+    });
 }
