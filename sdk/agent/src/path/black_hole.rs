@@ -32,6 +32,9 @@ const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 const DOUBT_INTERVAL: Duration = Duration::from_secs(2);
 const RECOVERY_INTERVAL: Duration = Duration::from_secs(10);
 const ROUTINE_INTERVAL: Duration = Duration::from_secs(120);
+/// How long a black hole without an alternative is probed after data was last lost on it. QUIC's own
+/// retransmissions become too rare to notice a recovery.
+const STALL_TIMEOUT: Duration = Duration::from_secs(240);
 /// How long the peer's data may still be lost after the path has recovered at this end, for example
 /// because the peer keeps sending to an old NAT mapping.
 const PEER_FAILOVER_TIME: Duration = Duration::from_secs(5);
@@ -45,6 +48,8 @@ pub(super) struct Detector {
     test: Option<SizeTest>,
     /// When the black holes may next be probed.
     recovery_at: Option<Instant>,
+    /// When data last seemed to be lost.
+    doubted_at: Option<Instant>,
     hold_down: Duration,
     /// When an outage, congestion or a new NAT mapping last explained lost data.
     disturbed_at: Option<Instant>,
@@ -94,7 +99,17 @@ impl PathAgent {
         if is_doubted && self.black_hole().is_some() && self.pairs.is_selected_avoided() {
             self.ask_for_relayed_pairs(now, cx);
         }
-        let Some(pair) = self.pairs.selected().filter(|pair| !black_holes.contains(pair)) else { return };
+
+        let Some(pair) = self.pairs.selected() else { return };
+        if is_doubted {
+            self.detector.doubted_at = Some(now);
+        }
+        if black_holes.contains(&pair) {
+            if self.timers.get(&Timer::Stall).is_none() {
+                self.timers.set(Timer::Stall, Some(now + DOUBT_INTERVAL));
+            }
+            return;
+        }
         if self.pairs.is_silent(pair) {
             // Short checks are lost too, so a probe would prove nothing.
             return;
@@ -113,6 +128,17 @@ impl PathAgent {
         };
         if self.detector.test.is_none_or(is_due) {
             self.run_test(cx, SizeTest { pair, probed_at: now, is_doubted, dropped: 0, has_passed: false });
+        }
+    }
+
+    /// Probes the selected pair if it is a black hole on which data is waiting.
+    pub(super) fn probe_stalled_pair(&mut self, now: Instant, cx: &mut Context<'_>) {
+        if let Some(pair) = self.pairs.selected()
+            && self.pairs.own_black_holes().contains(&pair)
+            && self.detector.doubted_at.is_some_and(|at| now < at + STALL_TIMEOUT)
+        {
+            self.send_probe(now, cx, pair);
+            self.timers.set(Timer::Stall, Some(now + DOUBT_INTERVAL));
         }
     }
 
@@ -147,6 +173,13 @@ impl PathAgent {
         if answered.is_padded {
             self.detector.test =
                 running.map(|test| SizeTest { has_passed: true, ..test }).or(self.detector.test);
+
+            // For QUIC, this is the end of an outage.
+            if self.is_selected(answered.to) && self.pairs.own_black_holes().contains(&answered.to) {
+                self.detector.on_disturbance(now);
+                self.push(Output::Recovered);
+            }
+
             let change = self.pairs.set_drops_long_packets(now, answered.to, false);
             return self.report_change(cx, change);
         }

@@ -236,9 +236,7 @@ impl Generator {
         kinds.extend(
             [FaultKind::UdpBlocked(group), FaultKind::Outage(group), FaultKind::Frozen(group)].repeat(2),
         );
-        if self.plan.has_relay() {
-            kinds.extend([FaultKind::LargePacketsDropped(group); 2]);
-        }
+        kinds.extend([FaultKind::LargePacketsDropped(group); 2]);
         // The checks of a crowd would fill a throttled link by themselves.
         if self.plan.node_count() <= 3 {
             kinds.extend([FaultKind::Throttled(group); 2]);

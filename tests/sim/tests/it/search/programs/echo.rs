@@ -9,6 +9,8 @@ use tokio::time::sleep;
 use super::super::expectations::IMPROVEMENT_TIME;
 use super::{Link, Role, pattern};
 
+/// A longer wait is recorded in the timeline.
+const SLOW_RESPONSE: Duration = Duration::from_secs(3);
 /// G4 only promises its time bound while a connection is carrying data.
 const MAX_BUSY_INTERVAL_MS: u64 = 1_000;
 
@@ -41,6 +43,9 @@ async fn exchange(link: &Link, len: usize, interval: Duration) -> io::Result<()>
         send.write_all(pattern(number, len)).await?;
         recv.read_exact(&mut response).await.map_err(io::Error::other)?;
         link.check_data(&response, pattern(number, len));
+        if stage.now() > sent_at + SLOW_RESPONSE {
+            link.context.note(format_args!("has waited {:.1?} for a response", stage.now() - sent_at));
+        }
 
         let pair = stage.pair(link.context.index, link.peer);
         if pair.must_connect() && pair.is_unhurried() {
