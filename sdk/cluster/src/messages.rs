@@ -109,6 +109,8 @@ struct Inner {
     tasks: Tasks,
     drain_guard: DrainGuard,
     is_leaving: AtomicBool,
+    /// Whether this member has given up on data without returning an error for it.
+    has_undelivered: AtomicBool,
 }
 
 impl Messenger {
@@ -140,6 +142,7 @@ impl Messenger {
             tasks,
             drain_guard: DrainGuard::default(),
             is_leaving: AtomicBool::new(false),
+            has_undelivered: AtomicBool::new(false),
         }));
         let tasks = messenger.tasks();
         for is_low in [false, true] {
@@ -182,7 +185,7 @@ impl Messenger {
         self.0.streams.close();
         self.0.gossip.close();
         for sender in self.0.senders.lock().values() {
-            sender.give_up();
+            sender.give_up(self);
         }
         self.waiting().clear();
     }
@@ -242,7 +245,7 @@ impl Messenger {
         // No further `Down` event comes for a member that has left, so messages to it would wait forever. A member that is only
         // presumed dead keeps its sender, because it may still send requests.
         if self.has_left(&peer) {
-            sender.give_up();
+            sender.give_up(self);
         } else {
             senders.insert((peer, lane), sender.clone());
         }
@@ -268,7 +271,7 @@ impl Messenger {
         for lane in Lane::all() {
             let sender = self.0.senders.lock().remove(&(member, lane));
             if let Some(sender) = sender {
-                sender.give_up();
+                sender.give_up(self);
             }
         }
         self.forget_inboxes();
@@ -330,8 +333,8 @@ impl Messenger {
         if to == self.0.own.0 {
             return self.post_to_own(head, payload);
         }
-        let (head, _drain_guard) = (frame::head(head, &[]), Some(self.drain_guard()));
-        let message = Outgoing { head, payload, request: None, done: None, _room: None, _drain_guard };
+        let (head, drain_guard) = (frame::head(head, &[]), Some(self.drain_guard()));
+        let message = Outgoing { head, payload, request: None, done: None, _room: None, drain_guard };
         self.sender(to, Lane { priority, is_inner: true }).push(self, message);
     }
 
@@ -355,7 +358,7 @@ impl Messenger {
             request: None,
             done: None,
             _room: Some(Reservation::Gossip { _charge: charge }),
-            _drain_guard: is_own.then(|| self.drain_guard()),
+            drain_guard: is_own.then(|| self.drain_guard()),
         };
         self.sender(to, Lane { priority: Priority::Normal, is_inner: true }).push(self, message);
     }
@@ -418,8 +421,8 @@ impl Messenger {
         let sender = self.sender(to, Lane { priority, is_inner: false });
         let room = Some(sender.try_reserve(&name, payload.len()).ok_or(NotSent::Full)?);
         let head = frame::head(&Head::Message { name }, &[]);
-        let _drain_guard = Some(self.drain_guard());
-        sender.push(self, Outgoing { head, payload, request: None, done: None, _room: room, _drain_guard });
+        let drain_guard = Some(self.drain_guard());
+        sender.push(self, Outgoing { head, payload, request: None, done: None, _room: room, drain_guard });
         Ok(())
     }
 
@@ -447,8 +450,8 @@ impl Messenger {
         let (done, outcome) = oneshot::channel();
         let trace = if request.is_some() { Trace::current() } else { Trace::default() };
         let head = frame::head(&head, trace.as_bytes());
-        let (request, _drain_guard) = (request.map(|(id, _)| id), Some(self.drain_guard()));
-        sender.push(self, Outgoing { head, payload, request, done: Some(done), _room: room, _drain_guard });
+        let (request, drain_guard) = (request.map(|(id, _)| id), Some(self.drain_guard()));
+        sender.push(self, Outgoing { head, payload, request, done: Some(done), _room: room, drain_guard });
         outcome.await.unwrap_or(Err(NotSent::Left.into())).map_err(|error| self.with_task_failure(error))
     }
 

@@ -261,3 +261,16 @@ fn a_member_that_was_paused_gets_each_message_once() {
         assert_eq!(next.unwrap_or_else(|error| panic!("{error}")), format!("after {number}"));
     }
 }
+
+#[test]
+fn a_member_that_is_cut_off_warns_about_its_changes_when_it_stops() {
+    let mut members = Members::start();
+    members.says("ada", &["state", "set", "first", "1"]);
+    members.until("bea", &["state", "get", "first"], "1\n");
+
+    members.running[0].kill().expect("SIGKILL");
+    members.says("bea", &["state", "set", "second", "2"]);
+    send_signal(members.running[1].id(), Signal::SIGTERM);
+
+    members.running[1].expect_log("stopping although", STEP_TIMEOUT).expect("a warning");
+}

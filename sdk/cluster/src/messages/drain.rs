@@ -39,6 +39,27 @@ impl Messenger {
         self.0.mailboxes.stop_waiting();
         self.0.streams.stop_waiting();
 
+        // Earlier failures only matter if this member is still cut off. Otherwise, its neighbors
+        // have its state, and have passed on its publications.
+        if self.topics().has_neighbours() {
+            self.0.has_undelivered.store(false, Relaxed);
+        }
+
+        self.complete_work().await;
+        if self.0.has_undelivered.load(Relaxed) {
+            tracing::warn!(
+                "stopping although some messages, publications or changes of state may not have \
+                 been delivered, because their recipients are unreachable"
+            );
+        }
+    }
+
+    /// Records that data was not delivered, and that no call has returned an error for it.
+    pub(super) fn note_undelivered(&self) {
+        self.0.has_undelivered.store(true, Relaxed);
+    }
+
+    async fn complete_work(&self) {
         loop {
             let remaining = self.remaining_work();
             if remaining == 0 {
@@ -91,7 +112,7 @@ impl Messenger {
                 request: None,
                 done: Some(done),
                 _room: None,
-                _drain_guard: None,
+                drain_guard: None,
             };
             sender.push(self, marker);
             outcome

@@ -111,6 +111,10 @@ impl Gossip {
         self.backlogs.changed.notify_waiters();
     }
 
+    pub(super) fn has_neighbours(&self) -> bool {
+        !self.neighbours.lock().is_empty()
+    }
+
     /// Requests missing messages, and compares the shared state with neighbours; with a new neighbour at once.
     pub(crate) async fn run(self: Arc<Self>, messenger: Messenger) {
         let mut compare = interval(COMPARE_INTERVAL);
@@ -177,6 +181,10 @@ impl Gossip {
 
     /// Sends a message to all members, and waits while all neighbors are far behind.
     pub(crate) async fn publish(&self, messenger: &Messenger, topic: &str, payload: Bytes) {
+        if !self.has_neighbours() {
+            messenger.note_undelivered();
+        }
+
         self.notify_subscribers(topic, TopicMessage { from: self.own, payload: payload.clone() });
         {
             let mut topics = self.topics();

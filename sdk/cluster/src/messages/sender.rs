@@ -44,7 +44,7 @@ pub(super) struct Outgoing {
     pub(super) done: Option<oneshot::Sender<Result<(), SendError>>>,
     /// Given back when the message is settled.
     pub(super) _room: Option<Reservation>,
-    pub(super) _drain_guard: Option<DrainGuard>,
+    pub(super) drain_guard: Option<DrainGuard>,
 }
 
 /// The share of a queue that a message occupies.
@@ -55,6 +55,11 @@ pub(super) enum Reservation {
 }
 
 impl Outgoing {
+    /// Returns whether a stop waits for this message, although no caller learns its outcome.
+    const fn is_unreported(&self) -> bool {
+        self.drain_guard.is_some() && self.done.is_none()
+    }
+
     fn settle(self, outcome: Result<(), SendError>) {
         if let Some(done) = self.done {
             // The program may have stopped waiting.
@@ -149,13 +154,13 @@ impl Sender {
         self.state.lock().outbox.len()
     }
 
-    /// The member is gone.
-    pub(super) fn give_up(&self) {
+    /// Fails all messages, because the member is gone.
+    pub(super) fn give_up(&self, messenger: &Messenger) {
         let mut state = self.state.lock();
         state.is_over = true;
         let given_up = state.outbox.give_up();
         drop(state);
-        settle(given_up);
+        settle(messenger, given_up);
     }
 }
 
@@ -163,8 +168,12 @@ fn cost(len: usize) -> u32 {
     (len + MESSAGE_COST).min(MAX_WAITING_LEN) as u32
 }
 
-fn settle(settled: Vec<(Outgoing, DeliveryOutcome)>) {
+fn settle(messenger: &Messenger, settled: Vec<(Outgoing, DeliveryOutcome)>) {
     for (message, fate) in settled {
+        if !matches!(fate, DeliveryOutcome::Taken) && message.is_unreported() {
+            messenger.note_undelivered();
+        }
+
         message.settle(match fate {
             DeliveryOutcome::Taken => Ok(()),
             DeliveryOutcome::NotSent => Err(NotSent::Unreachable.into()),
@@ -189,7 +198,7 @@ async fn run(sender: Arc<Sender>, messenger: Messenger) {
                 let given_up = sender.lost(&error);
                 messenger.counters().retries.fetch_add(1, Relaxed);
                 messenger.counters().failed.fetch_add(given_up.len() as u64, Relaxed);
-                settle(given_up);
+                settle(&messenger, given_up);
                 sleep(wait).await;
                 wait = (wait * 2).min(RETRY_INTERVALS.1);
             }
@@ -229,7 +238,7 @@ async fn converse(sender: &Sender, messenger: &Messenger) -> Result<(), Lost> {
     let welcome: Welcome = welcome.await.map_err(|_elapsed| Lost::Late)??;
     let settled =
         sender.state.lock().outbox.connected(welcome.process, &AckRanges::from_ranges(welcome.taken));
-    settle(settled);
+    settle(messenger, settled);
     tokio::select! {
         ended = write_messages(sender, &shared.connection, &mut send) => ended?,
         ended = read_notices(sender, &mut reader) => ended?,
