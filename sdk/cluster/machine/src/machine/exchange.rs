@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::NodeId;
 
 use super::{Membership, Timer};
+use crate::overlay::RINGS;
 use crate::record::{Member, Standing};
 use crate::view::group;
 use crate::wire::{GROUPS, Kind, Writer};
@@ -18,6 +19,8 @@ const RECENT_DEATH: Duration = Duration::from_secs(600);
 /// The contacts that are asked for their view at a time, and the most that are remembered.
 const CONTACTS_AT_ONCE: usize = 3;
 const MAX_CONTACTS: usize = 1_024;
+/// How long the members of a large cluster wait for gossip about a new contact.
+const NEWCOMER_PERIODS: u32 = 5;
 
 impl Membership {
     pub(super) fn start_exchange(&mut self, now: Instant) {
@@ -31,10 +34,16 @@ impl Membership {
             // The operator has undone the removal: the server names only members.
             self.view.forget(&node);
         }
-        if node != self.view.own && self.contacts.len() < MAX_CONTACTS && self.contacts.insert(node) {
-            self.timers.set(Timer::Contacts, Some(now));
-            self.look_at_quorum();
+        if node == self.view.own || self.contacts.len() >= MAX_CONTACTS || !self.contacts.insert(node) {
+            return;
         }
+
+        // If everyone asked each newcomer, a large cluster would open a path between all members.
+        // The newcomer asks for itself, so gossip usually introduces it first.
+        let is_small = self.contacts.len() <= 2 * RINGS;
+        let at = if is_small { now } else { now + self.config.period * NEWCOMER_PERIODS };
+        self.timers.set(Timer::Contacts, self.timers.get(&Timer::Contacts).into_iter().chain([at]).min());
+        self.look_at_quorum();
     }
 
     pub(super) fn await_others(&mut self, until: Instant) {

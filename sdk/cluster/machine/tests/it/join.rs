@@ -135,3 +135,27 @@ fn changing_details_are_announced_once_a_period() {
     assert_eq!(cluster.machine(0).member(&id).unwrap().profile.details, [99]);
     assert!(incarnation(&cluster) <= before + 3, "{} times", incarnation(&cluster) - before);
 }
+
+#[test]
+fn a_newcomer_needs_no_path_to_every_member() {
+    const MEMBERS: usize = 100;
+    let mut cluster = Cluster::formed(16, MEMBERS);
+    // The server announces each node to all others.
+    let announce = |cluster: &mut Cluster, node: usize| {
+        for other in (0..MEMBERS).filter(|other| *other != node) {
+            cluster.contact(other, node);
+        }
+    };
+    (0..MEMBERS).for_each(|member| announce(&mut cluster, member));
+    cluster.run(10 * SECOND);
+
+    cluster.notes_paths = true;
+    let newcomer = cluster.spawn(None);
+    (0..MEMBERS).for_each(|member| cluster.contact(newcomer, member));
+    announce(&mut cluster, newcomer);
+    cluster.run(10 * SECOND);
+
+    assert!(cluster.all_see(newcomer, Standing::Alive));
+    let paths = cluster.paths(newcomer, 10 * SECOND);
+    assert!(paths < MEMBERS / 2, "{paths}");
+}
