@@ -243,7 +243,11 @@ impl Pair<'_> {
         // Known fault: behind a NAT that moves its ports, the first attempt to restore a path can fail.
         let has_fault = !instant.is_empty() || !lasting.is_empty();
         let needs_two_attempts = self.has_moving_port() && has_fault && !self.plan.has_relay();
-        if needs_two_steps || needs_two_attempts { RECOVERY_TIME } else { Duration::ZERO }
+
+        // Each path is tested for dropped large packets in turn, and a lost check delays that.
+        let needs_two_tests = self.plan.loss_permille > 0
+            && lasting.iter().any(|fault| matches!(fault.kind, FaultKind::LargePacketsDropped(_)));
+        if needs_two_steps || needs_two_attempts || needs_two_tests { RECOVERY_TIME } else { Duration::ZERO }
     }
 
     /// Returns the times at which a connection may carry no data, including the time to recover.
