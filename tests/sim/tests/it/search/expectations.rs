@@ -244,7 +244,7 @@ impl Pair<'_> {
         let has_fault = !instant.is_empty() || !lasting.is_empty();
         let needs_two_attempts = self.has_moving_port() && has_fault && !self.plan.has_relay();
 
-        // Each path is tested for dropped large packets in turn, and a lost check delays that.
+        // Known fault: each path is tested for dropped large packets in turn, and loss delays that.
         let needs_two_tests = self.plan.loss_permille > 0
             && lasting.iter().any(|fault| matches!(fault.kind, FaultKind::LargePacketsDropped(_)));
         if needs_two_steps || needs_two_attempts || needs_two_tests { RECOVERY_TIME } else { Duration::ZERO }
