@@ -1,5 +1,5 @@
 # Runs three replicated servers on one machine, so that you can try out failover. For a deployment
-# on three machines, see docs/addons/high-availability.md.
+# on three machines, see addons/manual/high-availability.md.
 #
 #   openssl rand -hex 32 >docker/servers-secret && chown 65532 docker/servers-secret
 #   docker compose --file docker/compose.cluster.yaml up --detach

@@ -9,8 +9,10 @@ import json
 import posixpath
 import re
 import sys
+from pathlib import Path
 from typing import Any
 
+REPOSITORY_ROOT = Path(__file__).resolve().parents[1]
 RELATIVE_LINK = re.compile(r"(?<=\]\()[\w./-]+(?=[)#])")
 
 
@@ -19,7 +21,9 @@ def book_link(link: str, page: str, repository: str) -> str:
     target = posixpath.normpath(posixpath.join(posixpath.dirname(page), link))
 
     if target.startswith("../"):
-        return f"{repository}/blob/main/{target.removeprefix('../')}"
+        # mdBook runs this script in the book's directory.
+        path = Path(target).resolve().relative_to(REPOSITORY_ROOT)
+        return f"{repository}/blob/main/{path.as_posix()}"
     if target == "README.md":
         return link.replace("README.md", "index.md")
     return link

@@ -1,4 +1,4 @@
-# Makes a draft release from a tag vVERSION. docs/reference/releasing.md describes the steps, the variables and the secret.
+# Makes a draft release from a tag vVERSION. contributing/releasing.md describes the steps, the variables and the secret.
 name: release
 
 on:

@@ -12,8 +12,8 @@ const PAGES: [&str; 8] = [
     "../../docs/guides/sdk-servers.md",
     "../../docs/guides/applications.md",
     "../../docs/guides/hub.md",
-    "../../docs/addons/leases.md",
-    "../../docs/addons/blocks.md",
+    "../../docs/guides/leases.md",
+    "../../addons/manual/blocks.md",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -97,15 +97,15 @@ pub use transactions::{
 
 /// The guide's examples compile.
 #[cfg(all(doctest, feature = "seed"))]
-#[doc = include_str!("../../../docs/addons/cluster.md")]
+#[doc = include_str!("../../../addons/manual/cluster.md")]
 struct Guide;
 
 /// The examples of the guide to logs compile.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/addons/logs.md")]
+#[doc = include_str!("../../../addons/manual/logs.md")]
 struct LogsGuide;
 
 /// The examples of the reference page compile.
 #[cfg(all(doctest, feature = "seed"))]
-#[doc = include_str!("../../../docs/addons/cluster-reference.md")]
+#[doc = include_str!("../../../addons/manual/cluster-reference.md")]
 struct Reference;

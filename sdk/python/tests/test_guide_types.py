@@ -7,14 +7,14 @@ import tempfile
 import unittest
 from pathlib import Path
 
-DOCS = Path(__file__).resolve().parents[3] / "docs"
+ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = re.compile(r"(?:<!-- file: (\S+) -->\n)?```python\n(.*?)```", re.DOTALL)
 
 
 class Guides(unittest.TestCase):
     def test_programs_pass_mypy(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
-            for page in [*DOCS.glob("guides/*.md"), *DOCS.glob("addons/*.md")]:
+            for page in [*ROOT.glob("docs/guides/*.md"), *ROOT.glob("addons/manual/*.md")]:
                 for number, (name, source) in enumerate(PROGRAM.findall(page.read_text())):
                     # Programs import each other by name, so the names must be unique.
                     with Path(directory, name or f"{page.stem}_{number}.py").open("x") as file:

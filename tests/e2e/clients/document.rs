@@ -1,4 +1,4 @@
-//! Generates and checks the result tables in `docs/reference/conformance.md`.
+//! Generates and checks the result tables in `contributing/conformance.md`.
 //!
 //! Each table is the entire content of its section. The other sections are written by hand.
 
@@ -68,23 +68,23 @@ impl Table {
     /// # Panics
     /// Panics if the table differs from the one in the document.
     pub(crate) fn hold(&self) {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/conformance.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../contributing/conformance.md");
         // Tests in several processes may update the file concurrently.
-        let lock = File::open(&path).expect("docs/reference/conformance.md");
+        let lock = File::open(&path).expect("contributing/conformance.md");
         lock.lock().expect("failed to lock the document");
 
-        let document = std::fs::read_to_string(&path).expect("docs/reference/conformance.md");
+        let document = std::fs::read_to_string(&path).expect("contributing/conformance.md");
         let heading = format!("\n## {}\n", self.title);
         let section = format!("\n{}", self.text);
         let start = document.find(&heading).expect("section heading not found") + heading.len();
         let end = document[start..].find("\n## ").map_or(document.len(), |at| start + at);
         if std::env::var_os(UPDATE_VARIABLE).is_some() {
             let written = format!("{}{}{}", &document[..start], section, &document[end..]);
-            return std::fs::write(&path, written).expect("failed to write docs/reference/conformance.md");
+            return std::fs::write(&path, written).expect("failed to write contributing/conformance.md");
         }
         assert!(
             document[start..end] == section,
-            "the section \"{}\" of docs/reference/conformance.md does not match the test results:\n{}\n{}\n\
+            "the section \"{}\" of contributing/conformance.md does not match the test results:\n{}\n{}\n\
              to accept these results, run:\n    \
              {UPDATE_VARIABLE}=1 cargo test --features privileged-tests --test privileged clients::",
             self.title,

@@ -10,7 +10,7 @@ use serde_json::Value;
 const MESSAGES: &str = include_str!("../../compat/messages.txt");
 const VECTORS: &str = include_str!("../../compat/vectors.txt");
 /// Printed from the code; a test of `meetpoint-proto` compares it.
-const VECTORS_TODAY: &str = include_str!("../../../docs/reference/vectors.md");
+const VECTORS_TODAY: &str = include_str!("../../../spec/vectors.md");
 
 /// The credentials with which the recorded nodes joined.
 const JOIN_TOKEN: &str = "the-token-of-the-first-release";

@@ -308,7 +308,7 @@ fn the_quick_start_runs() {
 
 #[test]
 fn the_guide_to_clusters_runs() {
-    check("docs/addons/cluster.md");
+    check("addons/manual/cluster.md");
 }
 
 #[test]

@@ -342,7 +342,7 @@ guide! { secret, seed:
 
 #[test]
 fn the_guide_shows_a_cluster_that_works() {
-    let guide = include_str!("../../../docs/addons/cluster.md").replace("192.168.1.10", "127.0.0.1");
+    let guide = include_str!("../../../addons/manual/cluster.md").replace("192.168.1.10", "127.0.0.1");
     let dense = |text: &str| text.split_whitespace().collect::<String>();
     assert!(dense(&guide).contains(&dense(GUIDE_EXAMPLE)), "the guide has another example");
     if TcpListener::bind((Ipv4Addr::UNSPECIFIED, 4369)).is_err() {

@@ -1,4 +1,4 @@
-//! `docs/reference/vectors.md` has the values that another implementation has to produce too. Each message is put together here from the
+//! `spec/vectors.md` has the values that another implementation has to produce too. Each message is put together here from the
 //! words of `docs/reference/protocol*.md` and not by the library, which then has to make or take the same: so page, test and library agree,
 //! and no change of the wire goes unnoticed.
 #![allow(clippy::unwrap_used, reason = "tests")]
@@ -25,7 +25,7 @@ const UPDATE: &str = "MEETPOINT_UPDATE";
 
 const INTRODUCTION: &str = "# Test vectors
 
-Use these vectors to check an independent implementation of the [protocol](protocol.md). Ed25519
+Use these vectors to check an independent implementation of the [protocol](README.md). Ed25519
 signatures are deterministic, so your implementation must produce exactly the same values.
 
 Each secret input consists of one repeated byte. For example, `01 x 32` means 32 bytes with the
@@ -360,14 +360,14 @@ fn page() -> String {
 
 #[test]
 fn the_vectors_hold() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/vectors.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../spec/vectors.md");
     if std::env::var_os(UPDATE).is_some() {
         std::fs::write(&path, page()).unwrap();
     }
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == page(),
-        "the wire format no longer matches docs/reference/vectors.md, which breaks compatibility; if the \
+        "the wire format no longer matches spec/vectors.md, which breaks compatibility; if the \
          change is intentional, run this test with {UPDATE}=1"
     );
 }

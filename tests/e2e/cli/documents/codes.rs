@@ -25,7 +25,7 @@ const EXTERNAL_MESSAGES: [&str; 2] = ["Address already in use", "Cannot assign r
 const CODES_PAGE: &str = "docs/reference/error-codes.md";
 /// All pages that contain entries.
 const PAGES: [&str; 3] =
-    [CODES_PAGE, "docs/guides/troubleshooting.md", "docs/addons/cluster-troubleshooting.md"];
+    [CODES_PAGE, "docs/guides/troubleshooting.md", "addons/manual/cluster-troubleshooting.md"];
 
 /// Returns the codes and messages in the label of an entry, or nothing if the line does not start one.
 fn quotes(line: &Line) -> Vec<&str> {

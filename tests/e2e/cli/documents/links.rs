@@ -63,16 +63,19 @@ fn every_link_has_a_target() {
 }
 
 #[test]
-fn the_table_of_contents_lists_every_page() {
-    let manual = root().join("docs");
-    let summary = std::fs::read_to_string(manual.join("SUMMARY.md")).expect("the table of contents");
+fn each_table_of_contents_lists_every_page() {
     let documents = all();
 
-    let pages = documents.iter().filter_map(|document| document.path.strip_prefix(&manual).ok());
-    let missing = pages
-        .filter(|page| *page != Path::new("SUMMARY.md"))
-        .filter(|page| !summary.contains(&format!("({})", page.display())))
-        .collect::<Vec<_>>();
+    for book in ["docs", "addons/manual", "spec"] {
+        let directory = root().join(book);
+        let summary = std::fs::read_to_string(directory.join("SUMMARY.md")).expect("the table of contents");
 
-    assert!(missing.is_empty(), "docs/SUMMARY.md does not list {missing:?}");
+        let pages = documents.iter().filter_map(|document| document.path.strip_prefix(&directory).ok());
+        let missing = pages
+            .filter(|page| *page != Path::new("SUMMARY.md"))
+            .filter(|page| !summary.contains(&format!("({})", page.display())))
+            .collect::<Vec<_>>();
+
+        assert!(missing.is_empty(), "{book}/SUMMARY.md does not list {missing:?}");
+    }
 }
