@@ -1,4 +1,4 @@
-//! Runs every block of commands in the README, the quick start, and the guides to seeds, clusters and other languages, in order, each
+//! Runs every block of commands in the README, the quick start, and the guides to rooms, clusters and other languages, in order, each
 //! in a shell and on a lab machine of its own.
 //!
 //! A line that begins with `$ ` is a command; a backslash continues it. It has to end with exit code 0. Placeholders
@@ -205,16 +205,19 @@ fn source(file: &str) -> String {
 
 /// Runs a document's blocks on a machine without any other network.
 fn check(file: &str) {
-    check_in(&home_directory(), file);
+    check_in(&home_directory(), &[file]);
 }
 
-/// Like [`check`], in a home directory that the caller has prepared.
-fn check_in(home: &tempfile::TempDir, file: &str) {
-    if lab_or_skip(file).is_none() {
+/// Like [`check`], in a home directory that the caller has prepared. The files run as one
+/// document, so each can use the servers and programs of those before it.
+fn check_in(home: &tempfile::TempDir, files: &[&str]) {
+    let title = files.join(" and ");
+    if lab_or_skip(&title).is_none() {
         return;
     }
 
-    let script = script(&blocks(&source(file)));
+    let document: String = files.iter().copied().map(source).collect();
+    let script = script(&blocks(&document));
     let mut unshare = Command::new("unshare");
     unshare.arg("--net");
     let output = isolated_shell(unshare, home.path()).arg(&script).output().expect("unshare runs");
@@ -222,7 +225,7 @@ fn check_in(home: &tempfile::TempDir, file: &str) {
     let said = String::from_utf8_lossy(&output.stdout);
     let complaints = String::from_utf8_lossy(&output.stderr);
     println!("{said}");
-    assert!(output.status.success(), "{file}:\n{said}\n{complaints}");
+    assert!(output.status.success(), "{title}:\n{said}\n{complaints}");
 }
 
 /// Creates the directory in which a document's commands run.
@@ -292,11 +295,6 @@ fn the_demo_upgrades_a_private_cluster() {
 }
 
 #[test]
-fn the_guide_to_seeds_runs() {
-    check("docs/start/seeds.md");
-}
-
-#[test]
 fn the_rooms_guide_runs() {
     check("docs/guides/rooms.md");
 }
@@ -314,7 +312,7 @@ fn the_guide_to_clusters_runs() {
 #[test]
 #[ignore = "`tests/run --only languages` builds what it needs"]
 fn the_guide_to_python_runs() {
-    check("docs/guides/python.md");
+    check_in(&home_directory(), &["docs/guides/python.md", "sdk/python/API.md"]);
 }
 
 #[test]
@@ -326,7 +324,7 @@ fn the_guide_to_c_runs() {
     install.arg("--from").arg(meetpoint().parent().expect("a directory"));
     assert!(install.status().expect("the script runs").success());
 
-    check_in(&home, "docs/guides/c.md");
+    check_in(&home, &["docs/guides/c.md", "sdk/c/README.md"]);
 }
 
 #[test]
