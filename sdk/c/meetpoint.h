@@ -29,7 +29,15 @@
  *
  * Functions that are documented to block suspend the calling thread until they complete. Use
  * meetpoint_set_timeout() to limit how long they wait, or meetpoint_poller_add() to make a handle
- * non-blocking.
+ * non-blocking. If dialing or connecting times out, the message reports what the call was waiting
+ * for. Another thread can interrupt a blocked call by aborting the stream, closing the listener or
+ * the connection, or leaving the cluster.
+ *
+ * CLOSING
+ *
+ * Data that you have written is delivered before a stream or connection closes, whether you free
+ * its handle or leave the cluster. Only meetpoint_stream_abort() and meetpoint_connection_close()
+ * close immediately. meetpoint_node_check_delivery() reports whether any data may have been lost.
  *
  * PROCESSES AND SIGNALS
  *
@@ -203,7 +211,7 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  * - Description: `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE)
  * - Network: `node_addr` (IP:PORT), `udp_addr` (IP:PORT), `network_type`, `expect_network`
  * - Booleans ("true" or "false"): `insecure_http`, `dormant`, `relay_only`, `queue_connections`,
- *   `port_mapping`
+ *   `port_mapping` (whether the node may request a port from its router)
  * - Durations in seconds: `start_timeout`, `give_up_after`, `path_loss_timeout`, `linger`,
  *   `datagram_max_age`, `detours`
  * - Unread data in bytes: `receive_budget` (1 GiB by default), `receive_budget_per_peer` (768 MiB)

@@ -223,6 +223,7 @@ export class Node extends Resource {
    * Delivers the data that has been written, closes all connections and leaves the cluster.
    *
    * You can call this more than once. Check {@link undelivered} afterward to detect lost data.
+   * As with `Stream.close`, a running `pipeTo` is truncated, and the peer sees no error.
    */
   async leave(): Promise<void> {
     await Promise.all([...this.#scope.links].map((link) => link.flush()));

@@ -43,7 +43,12 @@ export class Stream extends Link {
     this.writable = this.#writer.stream;
   }
 
-  /** Stops reading, delivers the data that has been written, and closes the stream. */
+  /**
+   * Stops reading, delivers the data that has been written, and closes the stream.
+   *
+   * If a `pipeTo` is still running, the peer receives truncated data without an error. Await the
+   * transfer first, or cancel it with {@link abort}.
+   */
   async close(): Promise<void> {
     this.#reader.close();
     this.#writer.unblockPeer();

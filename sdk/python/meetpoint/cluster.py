@@ -303,8 +303,10 @@ class Cluster:
     def serve(self, name: str, handler: Handler) -> None:
         """Has requests and messages of this name handled, up to 100 at the same time.
 
-        What `handler` returns is the answer. If it raises `Failed`, or anything else, the sender gets the text of that. It is
-        cancelled when nobody waits for the answer any more.
+        `handler` is a coroutine function that returns the response. If it raises `Failed`, the
+        caller receives that error. If it raises any other exception, the caller receives its text,
+        and the exception is also reported to the event loop's exception handler. If the caller
+        stops waiting, the handler is canceled.
         """
         calls = self._native.serve(name)
         # This may be another thread, or a cell of a notebook that is not run in the loop.

@@ -92,8 +92,12 @@ class Entry:
 class Job(Entry):
     """An entry that this reader has to work on. Only its first settlement counts, and dropping it without one is a failure.
 
-    `async with job` acknowledges it at the end of the block. If the block raises, the job fails with that reason, and the exception
-    goes on. If the task is cancelled, the entry is given out again, and no failure is counted.
+    `async with job` acknowledges it at the end of the block, unless you have already acknowledged
+    it or marked it as failed. If the block raises, the job fails with that reason, and the exception
+    propagates. If the task is canceled, the job returns to the group, and no failure is counted.
+
+    A background thread keeps the consumer alive, so blocking the event loop does not lose the job.
+    To limit how long a job may take, use a setting such as `GroupSettings(timeout=60)`.
     """
 
     failures: int

@@ -68,9 +68,17 @@ class Node(Protocol):
     `name` and a right to join are enough: `join_token` or `cluster_secret`. What takes several values takes one alone as well. Times
     are seconds. A node without a credential, as with `meetpoint serve --dev`, gets a random name by default.
 
-    `fetch_pass` replaces both. It gets the node's id and returns a pass from your backend: at the start, before each pass ends, and for
-    a room that the pass lacks. It is a coroutine function, or a plain one, which runs in a thread. A call that raises or takes 20 s is
-    repeated. `key` is a text of `new_key`, instead of `key_file`.
+    `fetch_pass` replaces the name and the credential. It receives the node's ID and returns a pass
+    from your backend. It is called at startup, before each pass expires, and for a room that the
+    pass does not cover, so keep the event loop running. A call that raises or takes 20 seconds is
+    repeated. If the node cannot get its first pass, it raises NoServer, and the message includes
+    the last exception from your function.
+
+    The function can be a coroutine function, or a regular one, which runs in a separate thread.
+    Give your requests a timeout, because the node stops calling a regular function while 32 of its
+    calls are stuck.
+
+    `key` is a key from `new_key`, which the node uses instead of `key_file`.
 
     A `dormant` node without peers keeps only its connection to the server. A connect by either side wakes it.
 
