@@ -16,6 +16,9 @@ use crate::lab::applications::write_files;
 
 const GUIDE: &str = include_str!("../../../docs/guides/javascript.md");
 
+/// Contains the configuration for Vite.
+const REFERENCE: &str = include_str!("../../../sdk/js/API.md");
+
 const VITE: &str = "node_modules/.bin/vite";
 
 const JOIN: &str = "const node = await join({ server: 'http://localhost:8080' });";
@@ -125,6 +128,7 @@ fn the_tutorial_works_with_the_packed_tarball() {
     npm(project, &["init", "--yes"]);
     install_package(project, &TOOLS);
     write_files(GUIDE, project);
+    write_files(REFERENCE, project);
 
     let host = &lab.node(NatKind::PortRestricted).expect("a host");
     run_first_application(host, project);

@@ -201,11 +201,12 @@ async fn running_nodes_return_to_their_room_after_a_restart() {
 }
 
 #[test]
-fn the_readme_contains_the_printed_program() {
+fn the_javascript_guide_starts_with_the_printed_program() {
     let server = DevServer::start();
     let printed = server.printed.join("\n").replace(&server.url, "http://localhost:8080");
 
-    let (_, rest) = include_str!("../../../../README.md").split_once("```js\n").unwrap();
+    let guide = include_str!("../../../../docs/guides/javascript.md");
+    let (_, rest) = guide.split_once("```js\n").unwrap();
     let (program, _) = rest.split_once("```").unwrap();
     assert!(printed.contains(program), "{printed}");
 }
