@@ -104,24 +104,75 @@
 //! Logs and the directory are add-ons. Their clients are linked into your program only if you use
 //! them.
 //!
+//! # HTTP and gRPC
+//!
+//! Because a [`Stream`] behaves like a TCP stream, you can run HTTP and gRPC over it.
+//!
+//! - For a hyper client, enable `tower` and replace `HttpConnector::new()` with
+//!   `node.connector("web")`. The host in the URL is the name of the peer, as in `http://bob/`.
+//! - For a tonic client, enable `tower` and replace `endpoint.connect()` with
+//!   `endpoint.connect_with_connector(node.connector("grpc"))`.
+//! - For an axum server, enable `axum` and replace `TcpListener::bind(addr).await?` with
+//!   `node.listen("web")?`. Handlers identify the peer with `ConnectInfo<PeerIdentity>`.
+//! - For a tonic server, enable `tonic` and replace `serve(addr)` with
+//!   `serve_with_incoming(node.listen("grpc")?.into_incoming())`. Handlers identify the peer with
+//!   `request.extensions().get::<PeerIdentity>()`.
+//!
+//! Stop the server before you call [`Node::leave`], which cuts off any response that has not been
+//! written yet. axum cannot detect that a listener has closed, so also stop it on [`Node::ended`],
+//! in case the operator removes the node. [`Node::state`] then holds the reason.
+//!
 //! # Cargo features
 //!
 //! No features are enabled by default.
 //!
-//! - `axum`: Lets you pass a [`Listener`] to `axum::serve`.
-//! - `directories`: Finds and registers servers in Consul or etcd (`sources::Consul` and
-//!   `sources::Etcd`).
-//! - `dns`: Finds servers using DNS SRV records (`Builder::seeds_of` and `sources::Dns`).
-//! - `mdns`: Finds and announces servers on the local network using mDNS (`sources::Mdns`).
-//! - `opentelemetry`: Creates OpenTelemetry spans for outgoing and incoming connections.
-//! - `browsers`: Allows direct paths to web pages, which are otherwise relayed.
-//! - `portmap`: Requests a port mapping from the router using UPnP, NAT-PMP or PCP.
-//! - `rendezvous`: Lets a publicly reachable node introduce its peers to each other while no server
-//!   is available.
-//! - `tonic`: Lets a tonic server accept streams from a [`Listener`], and enables `tower`.
-//! - `tower`: Adds `Node::connector`, a connector for hyper and tonic clients.
-//! - `webrtc`: Adds `Connection::webrtc`, which runs webrtc-rs protocols such as SCTP over a
-//!   connection.
+//! | Feature | Enables | Additional crates |
+//! |---|---|---|
+//! | `axum` | Passing a [`Listener`] to `axum::serve` | 15 |
+//! | `browsers` | Direct paths to web pages, which are otherwise relayed | 15 |
+//! | `directories` | Server discovery and registration with Consul and etcd | 0 |
+//! | `dns` | Server discovery with DNS SRV records (`Builder::seeds_of`) | 54 |
+//! | `mdns` | Server discovery and announcement with mDNS (`sources::Mdns`) | 7 |
+//! | `opentelemetry` | OpenTelemetry spans for outgoing and incoming connections | 1 |
+//! | `portmap` | Port mapping on the router with UPnP, NAT-PMP or PCP | 1 |
+//! | `rendezvous` | Introducing peers during a server outage | 1 |
+//! | `tonic` | Serving gRPC on a [`Listener`], and the `tower` feature | 24 |
+//! | `tower` | `Node::connector`, for hyper and tonic clients | 7 |
+//! | `webrtc` | `Connection::webrtc`, for webrtc-rs | 16 |
+//!
+//! Some features share dependencies, so enabling several may add fewer crates than the table
+//! suggests.
+//!
+//! With `rendezvous`, a publicly reachable node introduces its peers to each other while no server
+//! is available. With `webrtc`, you can use a connection as a `webrtc_util::Conn`, and run the
+//! SCTP, data channel and DTLS implementations of webrtc-rs over it.
+//!
+//! # Using the SDK with aws-lc-rs
+//!
+//! The SDK uses rustls with the `ring` crypto provider. It neither reads nor sets the process-wide
+//! default provider.
+//!
+//! If your program uses rustls with aws-lc-rs, adding the SDK causes Cargo to enable both
+//! providers. rustls then cannot choose between them, and panics if your code or a dependency
+//! relies on the default provider. To fix this, call
+//! `rustls::crypto::aws_lc_rs::default_provider().install_default()` at the start of `main`.
+//!
+//! # Reducing the binary size
+//!
+//! Cargo's default `release` profile optimizes for speed, and only profiles in your own workspace
+//! apply to your program. The following one makes a minimal node about 40% smaller:
+//!
+//! ```toml
+//! [profile.release]
+//! lto = true
+//! opt-level = "s"
+//! codegen-units = 1
+//! strip = true
+//! ```
+//!
+//! Optimizing for size can cost CPU time. If your program transfers a lot of data, measure its
+//! throughput with both profiles. Adding `panic = "abort"` also removes the code for unwinding, but
+//! a panic in any task then terminates the whole process.
 //!
 //! # Where to go next
 //!

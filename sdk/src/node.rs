@@ -72,6 +72,9 @@ pub(crate) mod transient;
 /// If the runtime shuts down while the node is still running, the node shuts down too, and dropping
 /// the runtime blocks until the connections have lingered.
 ///
+/// After the node has shut down, you can still read data that has already arrived, but any other
+/// operation fails immediately.
+///
 /// # Examples
 ///
 /// ```no_run

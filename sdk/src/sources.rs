@@ -3,6 +3,16 @@
 //! A *source* supplies a node with servers in addition to those you configure directly. Add one
 //! with [`Builder::source`](crate::Builder::source), or implement [`SeedSource`] to write your own.
 //!
+//! | Source | Finds servers in | Cargo feature |
+//! |---|---|---|
+//! | [`Environment`] | The `MEETPOINT_SEEDS` variable | |
+//! | `SeedFile` | A local file | |
+//! | `HttpList` | A list on a web server | |
+//! | `Multicast` | Multicast announcements on the LAN | |
+//! | `Mdns` | mDNS announcements on the LAN | `mdns` |
+//! | `Dns` | DNS SRV records | `dns` |
+//! | `Consul`, `Etcd` | Consul or etcd | `directories` |
+//!
 //! All sources run concurrently for the lifetime of the node. The node connects to the first server
 //! that is discovered and remembers the others. While it is disconnected, it uses whichever server
 //! responds first. A source that fails is restarted with exponential backoff.

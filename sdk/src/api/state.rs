@@ -42,7 +42,7 @@ pub enum ServerState {
     /// The node is connected.
     ///
     /// If the network fails without closing the connection, the node only notices once a keepalive
-    /// has timed out.
+    /// has timed out, which can take about a minute.
     Connected,
     /// The node is disconnected. It keeps trying to reconnect, unless it is
     /// [suspended](crate::Node::suspend).

@@ -52,6 +52,9 @@ const PORT_LEASE: Duration = Duration::from_secs(20 * 60);
 ///
 /// The configuration is not validated until you call [`Builder::start`].
 ///
+/// You do not need to trim tokens, secrets or files before you pass them to the builder. It ignores
+/// leading and trailing whitespace, as well as byte order marks.
+///
 /// # Examples
 ///
 /// ```no_run
@@ -343,6 +346,8 @@ impl Builder {
     /// If the file does not exist, a new key is generated and saved with mode 0600. Without a key
     /// file or a [key](Builder::key), the node is ephemeral: it generates a new key on every start
     /// and is removed from the server's registry when it leaves the cluster.
+    ///
+    /// The node refuses to start if other users can read the file.
     ///
     /// # Examples
     ///

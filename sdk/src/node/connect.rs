@@ -18,6 +18,10 @@ impl Node {
     /// If this node is disconnected from the server and does not already have a path to the peer,
     /// the call waits until the node reconnects. Use [`tokio::time::timeout`] to limit the wait.
     ///
+    /// After a restart of the server, nodes take a moment to reconnect, so the call waits for a
+    /// registered peer instead of failing. This grace period ends 10 seconds after a standalone
+    /// server starts, or 30 seconds after replicated servers elect a new leader.
+    ///
     /// # Errors
     ///
     /// - [`ConnectError::Refused`] if the peer is offline or does not exist
@@ -149,8 +153,8 @@ impl Node {
     /// - [`ProtocolError::Name`] if the name is empty or longer than 255 bytes.
     /// - [`ProtocolError::InUse`] if the protocol is already registered, or if the name starts with
     ///   the reserved prefix `meetpoint`.
-    /// - [`ProtocolError::TooMany`] if the node already has 32 protocols, including the ones that
-    ///   it uses internally.
+    /// - [`ProtocolError::TooMany`] if the node already has 32 protocols, including up to three
+    ///   that it uses internally.
     ///
     /// # Examples
     ///

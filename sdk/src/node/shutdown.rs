@@ -157,6 +157,11 @@ impl Node {
     /// The node keeps the last 1,024 reports and returns them oldest first. To check a single
     /// stream instead, use [`SendStream::stopped`].
     ///
+    /// The end of a stream counts as data, but a dialed stream that was open and idle is not
+    /// reported. If a dialed stream is interrupted, the node also logs a warning with the
+    /// approximate number of lost bytes. For a `Connection`, it logs the number of incomplete
+    /// streams if you had already dropped the connection or its node.
+    ///
     /// # Examples
     ///
     /// ```no_run

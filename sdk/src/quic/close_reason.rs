@@ -112,6 +112,9 @@ impl CloseReason {
     /// This works with the errors of all streams and connections, including errors that another
     /// library has wrapped.
     ///
+    /// The errors of `SendStream`, `RecvStream` and `send_datagram` are quinn's. Their own text is
+    /// just "connection lost", so print this reason or the whole error chain.
+    ///
     /// [`ConnectionError::LocallyClosed`] yields [`CloseReason::Closed`]. The streams of a
     /// `Connection` also return that error after your own call to
     /// [`Node::leave`](crate::Node::leave).

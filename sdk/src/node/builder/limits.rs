@@ -167,6 +167,9 @@ impl Builder {
     /// the failure. The node derives the sizes of its tables and queues from this setting, but only
     /// allocates memory for the peers that it has.
     ///
+    /// A peer's state is freed a minute after its path is gone, provided that you have dropped the
+    /// peer's connections.
+    ///
     /// Defaults to 16,384. The value is clamped to the range from 1 to 1,048,576.
     ///
     /// # Examples
@@ -203,13 +206,52 @@ impl Builder {
 
     /// Limits the memory for received data that the application has not read yet, across all peers.
     ///
-    /// The default is 1 GiB, and the minimum is 1 MiB. Only data that has arrived counts, beyond the
-    /// first 40 KiB of each connection. As the budget fills up, the peers with the most unread data
-    /// must wait. If the streams of a connection then block each other and no memory becomes free
-    /// for 30 seconds, it closes with [`CloseReason::OverBudget`].
+    /// The default is 1 GiB, and the minimum is 1 MiB. The budget is not allocated in advance. One
+    /// peer can use at most three quarters of it. See also [`Builder::receive_budget_per_peer`].
     ///
-    /// One peer can use at most three quarters of the budget. See also
-    /// [`Builder::receive_budget_per_peer`].
+    /// # Flow control
+    ///
+    /// The node follows three rules, in order of priority:
+    ///
+    /// 1. A stream that you are reading makes progress. If that is impossible, its connection
+    ///    closes with a reason.
+    /// 2. An idle connection costs other peers nothing, because only unread data counts.
+    /// 3. Memory is bounded. As the budget fills up, the peers with the most unread data must wait.
+    ///
+    /// An unread stream buffers up to 2 MiB. Its sender then waits, while the other streams
+    /// continue. For example, if a peer sends a directory with one stream per file and you read
+    /// them in turn, 250 paused files hold 500 MiB. If the directories of several peers do not fit
+    /// into the budget together, they take turns.
+    ///
+    /// If a connection starts with a round-trip time above 20 ms, a stream that you are reading can
+    /// buffer 8 MiB for higher throughput. Only seven streams per connection get this window at a
+    /// time.
+    ///
+    /// # When the budget is exhausted
+    ///
+    /// If the streams of a connection block each other, and no memory becomes free for 30 seconds,
+    /// the connection closes with [`CloseReason::OverBudget`]. A connection that is waiting for its
+    /// turn stays open while the one ahead of it makes progress, and for 40 seconds after that.
+    ///
+    /// A connection with a single paused stream waits for you to read. Streams from [`Node::dial`]
+    /// never block each other, because each has its own connection.
+    ///
+    /// As in TCP, peers are allowed to send more in total than the node can hold. If too many of
+    /// them do so, the node discards their packets, and they retransmit the data later. This can
+    /// also stall the opposite direction. A connection closes with `OverBudget` if this continues
+    /// for two minutes without progress, even if it has only one stream.
+    ///
+    /// # What the budget counts
+    ///
+    /// The budget counts the payload of unread streams and datagrams. With the `webrtc` feature,
+    /// datagrams only count until you first read from that connection. The data of a closed
+    /// connection counts until you drop the connection and its streams.
+    ///
+    /// Each connection also uses memory outside the budget:
+    ///
+    /// - Its own state, the first 40 KiB of unread stream data, and the first 8 KiB of unread
+    ///   datagrams.
+    /// - Up to 14 MiB that you have written, and that the peer has not acknowledged yet.
     ///
     /// # Examples
     ///
@@ -248,6 +290,10 @@ impl Builder {
     ///
     /// Defaults to 250 ms and is capped at one day. Dropped datagrams are counted in
     /// [`ConnectionStats::dropped_datagrams`].
+    ///
+    /// Datagrams move from this queue to the QUIC layer in batches of at most 5 ms of traffic, and
+    /// no longer expire once they are there. The peer may therefore still receive a few stale
+    /// datagrams after an outage.
     ///
     /// [`ConnectionStats::dropped_datagrams`]: crate::ConnectionStats::dropped_datagrams
     pub fn datagram_max_age(mut self, age: Duration) -> Self {

@@ -164,6 +164,10 @@ impl Builder {
     /// dormant node sends no UDP traffic, releases its relay allocation and port mapping, and does
     /// not update [`Node::peers`]. It wakes up when it connects to a peer or a peer connects to it.
     ///
+    /// An idle node normally sends a batch of keepalives every 20 seconds, whereas a dormant node
+    /// only pings the server every 90 seconds. If a proxy has a shorter idle timeout, the node
+    /// detects this and reduces the interval to 50 or 25 seconds.
+    ///
     /// The node stays awake if the server is too old to support dormancy. Defaults to `false`.
     pub fn dormant(mut self, allow: bool) -> Self {
         self.allows_dormancy = allow;

@@ -17,6 +17,13 @@ impl Builder {
     /// time. If it loses that connection, it retries the last server that worked before trying the
     /// others in random order.
     ///
+    /// At startup, the node measures how long it takes to open a TCP connection to each server, and
+    /// prefers those that take at most twice as long as the fastest one, plus 5 ms. For example, if
+    /// the fastest server takes 10 ms, any server that connects within 25 ms counts as nearby.
+    ///
+    /// If the join token does not contain a server's fingerprint, pass it to
+    /// [`Builder::fingerprint`].
+    ///
     /// # Examples
     ///
     /// ```no_run
