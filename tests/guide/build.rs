@@ -5,11 +5,10 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs};
 
-const PAGES: [&str; 8] = [
+const PAGES: [&str; 7] = [
     "../../docs/guides/sdk.md",
     "../../docs/guides/sdk-connections.md",
-    "../../docs/guides/sdk-errors.md",
-    "../../docs/guides/sdk-servers.md",
+    "../../sdk/examples/README.md",
     "../../docs/guides/applications.md",
     "../../docs/guides/hub.md",
     "../../docs/guides/leases.md",
