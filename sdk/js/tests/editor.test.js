@@ -1,4 +1,4 @@
-// Tests the code of docs/guides/editor.md. GUIDE_DIRECTORY is where Yjs has been installed.
+// Tests the code of sdk/js/example/editor.md. GUIDE_DIRECTORY is where Yjs has been installed.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -9,7 +9,7 @@ import { pathToFileURL } from "node:url";
 import { meetpoint, options } from "./package.js";
 import { until } from "./suite/support.js";
 
-const guide = readFileSync(new URL("../../../docs/guides/editor.md", import.meta.url), "utf8");
+const guide = readFileSync(new URL("../example/editor.md", import.meta.url), "utf8");
 for (const [, name, code] of guide.matchAll(/<!-- file: (\S+) -->\n```js\n(.*?)^```$/gms)) {
   writeFileSync(`${env.GUIDE_DIRECTORY}/${name}`, code);
 }
