@@ -17,6 +17,18 @@
 //!
 //! The program never redirects packets to other devices. It also avoids `bpf_fib_lookup`, which
 //! requires IP forwarding to be enabled on the device.
+//!
+//! The following traffic is always relayed in user space:
+//!
+//! * Traffic from TCP and TLS clients
+//! * Send and Data indications
+//! * Allocations that carry fewer than nine packets per second or have reached a rate limit
+//! * Packets to a receiver that has not yet sent anything on the channel
+//! * Packets to ports that this machine translates with DNAT
+//! * Packets that arrive on one interface and leave on another
+//! * Packets that leave through a bridge, VLAN or tunnel
+//! * IP fragments, and packets with IP options or extension headers
+//! * Packets larger than 1,500 bytes or the path MTU
 
 #[cfg_attr(target_os = "linux", path = "linux/mod.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]
