@@ -8,7 +8,7 @@
 # The pods use host networking, so that STUN and the relay are reachable from outside Kubernetes. On
 # each host, allow inbound traffic to the `ports` listed below, but keep the Raft port private. To
 # serve clients outside your private network, also set MEETPOINT_SEEDS. For hosts behind a 1:1 NAT
-# and for port 443, see docs/guides/deployment.md.
+# and for port 443, see addons/manual/high-availability.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
