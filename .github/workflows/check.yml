@@ -25,6 +25,7 @@ jobs:
       - run: cargo clippy --locked --workspace --all-targets --features meetpoint-cli/privileged-tests -- --deny warnings
       - run: cargo clippy --locked --package meetpoint-js --target wasm32-unknown-unknown -- --deny warnings
       - run: tests/run --only lint
+      - run: tests/run --only release
 
   test:
     runs-on: ubuntu-24.04

@@ -74,6 +74,8 @@ def export(release: Release, built: Path, destination: Path) -> None:
         shutil.copyfile(built, destination)
     destination.chmod(0o755)
 
+    executable.check_string_table(destination, destination.read_bytes())
+
 
 def environment(release: Release, system: System, triple: str) -> dict[str, str]:
     """Returns the environment in which Cargo or maturin compiles for the target."""
