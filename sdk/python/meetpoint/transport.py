@@ -7,6 +7,7 @@ it. Its write buffer is in the native library, which keeps sending after the eve
 from __future__ import annotations
 
 import asyncio
+import ipaddress
 import sys
 from asyncio import constants, transports
 from collections.abc import Callable
@@ -317,4 +318,18 @@ def _identity(connection: _native.Connection, service: str) -> dict[str, object]
     )
 
     # Code that was written for TCP expects `peername` to be a pair of a host and a port.
-    return {"peer": peer, "peername": (peer.name, _Service(service))}
+    return {"peer": peer, "peername": (_host(peer), _Service(service))}
+
+
+def _host(peer: PeerIdentity) -> str:
+    """Returns the peer's name, or its ID if the name is an IP address. Both can be dialed.
+
+    A peer may choose its own name, and libraries trust certain addresses. For example, uvicorn
+    accepts forwarding headers from 127.0.0.1.
+    """
+    try:
+        ipaddress.ip_address(peer.name)
+    except ValueError:
+        return peer.name
+
+    return peer.id
