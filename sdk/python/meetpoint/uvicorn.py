@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+import signal
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from socket import socket
 from typing import cast
 
 import uvicorn
+from uvicorn.server import HANDLED_SIGNALS
 
 from .listener import Listener
 from .node import Node
@@ -22,6 +26,9 @@ class Server(uvicorn.Server):
     Run it with `await server.serve()`. It shuts down gracefully on SIGINT or SIGTERM, when you set
     `should_exit`, or when the node leaves. If the node shuts down for another reason, `serve`
     raises NotConnected after the shutdown. `request.state.peer` is the caller's `PeerIdentity`.
+
+    Unlike with `uvicorn.Server`, SIGTERM does not kill the process after the shutdown. Instead,
+    `serve` returns, so that your program can stop its other tasks and its node can leave.
     """
 
     def __init__(self, node: Node, service: str, config: uvicorn.Config) -> None:
@@ -34,7 +41,8 @@ class Server(uvicorn.Server):
     async def serve(self, sockets: list[socket] | None = None) -> None:
         """Serves peers, and also any listening `sockets`, until the server shuts down."""
         try:
-            await super().serve(sockets)
+            with self._replace_default_signal_actions():
+                await super().serve(sockets)
         finally:
             if self._listener is not None:
                 self._listener.close()
@@ -64,6 +72,31 @@ class Server(uvicorn.Server):
     async def on_tick(self, counter: int) -> bool:
         is_serving = self._serving is not None and not self._serving.done()
         return await super().on_tick(counter) or not is_serving
+
+    @contextmanager
+    def _replace_default_signal_actions(self) -> Iterator[None]:
+        """Keeps the process alive when uvicorn raises a signal again after its shutdown.
+
+        The default action would kill the process before the node has delivered its remaining data.
+        Handlers that the program has installed are left in place, and still receive the signal.
+        """
+
+        def request_exit(*_: object) -> None:
+            self.should_exit = True
+
+        replaced = []
+        # Only the main thread may set handlers, and uvicorn ignores signals in other threads.
+        if threading.current_thread() is threading.main_thread():
+            replaced = [number for number in HANDLED_SIGNALS if signal.getsignal(number) == signal.SIG_DFL]
+
+        for number in replaced:
+            signal.signal(number, request_exit)
+
+        try:
+            yield
+        finally:
+            for number in replaced:
+                signal.signal(number, signal.SIG_DFL)
 
 
 class _Handover(asyncio.Protocol):
