@@ -6,6 +6,7 @@ pub(crate) mod acme;
 mod addresses;
 mod admission;
 pub(crate) mod applications;
+mod batches;
 mod cluster;
 #[cfg(feature = "cluster")]
 mod cluster_delivery;

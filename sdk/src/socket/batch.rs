@@ -73,6 +73,14 @@ pub(crate) fn send(socket: &impl BatchSocket, transmit: &Transmit<'_>) -> io::Re
     BATCH.try_with(push).unwrap_or_else(|_| send(transmit))
 }
 
+/// Splits a transmit into one for each of its datagrams.
+pub(crate) fn unbatched<'a>(transmit: &Transmit<'a>) -> impl Iterator<Item = Transmit<'a>> {
+    let datagram_len = transmit.segment_size.unwrap_or(transmit.contents.len()).max(1);
+    let datagrams = transmit.contents.chunks(datagram_len);
+
+    datagrams.map(|contents| Transmit { contents, segment_size: None, ..transmit.clone() })
+}
+
 /// The datagrams that one task has not sent yet.
 #[derive(Debug, Default)]
 struct Batch {

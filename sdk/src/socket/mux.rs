@@ -42,7 +42,7 @@ use super::demux::{self, StunDatagram, Tally};
 use super::forward::Forwarding;
 use super::jumbo::{BASE_PACKET_LEN, JUMBO_PACKET_LEN};
 use super::last_packet;
-use super::paths::{PathTable, Route, Sources, SyntheticAddr};
+use super::paths::{PathTable, Route, Sending, Sources, SyntheticAddr};
 use super::pieces::Pieces;
 use super::punch_sockets::{PunchSockets, ReceivedDatagram};
 use super::receive::MAX_READ_FAILURES;
@@ -543,7 +543,8 @@ impl AsyncUdpSocket for Mux {
         last_packet::note(transmit);
         let packet_len = transmit.segment_size.unwrap_or(transmit.contents.len());
 
-        let Some((route, is_jumbo)) = self.paths.route(transmit.destination, transmit.contents.len()) else {
+        let sending = self.paths.route(transmit.destination, transmit.contents.len());
+        let Some(Sending { route, is_jumbo, may_batch }) = sending else {
             let peer = SyntheticAddr::from_socket_addr(transmit.destination);
             let mut packets = transmit.contents.chunks(packet_len.max(1));
             if !peer.is_some_and(|peer| packets.all(|packet| self.send_ahead(peer, packet))) {
@@ -552,10 +553,15 @@ impl AsyncUdpSocket for Mux {
             return Ok(());
         };
 
-        if is_jumbo || packet_len <= BASE_PACKET_LEN.into() {
+        let fits = is_jumbo || packet_len <= BASE_PACKET_LEN.into();
+        if fits && may_batch {
             return self.send_by_route(route, transmit);
         }
+
         // If the socket is full midway, QUIC sends all again, and the peer drops the duplicates.
+        if fits {
+            return batch::unbatched(transmit).try_for_each(|packet| self.send_by_route(route, &packet));
+        }
         transmit
             .contents
             .chunks(packet_len)

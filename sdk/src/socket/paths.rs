@@ -33,7 +33,10 @@ use tokio::sync::Notify;
 
 use super::jumbo;
 use super::keyed_notify::KeyedNotify;
+use crate::clock;
+use batch_pause::BatchPause;
 
+mod batch_pause;
 mod waits;
 
 /// The table's room for peers that have lost their path, in addition to `max_peers`.
@@ -58,6 +61,16 @@ pub(crate) enum Route {
     Forwarded { carrier: NodeId, to: SyntheticAddr },
     /// In a WebRTC data channel.
     DataChannel(DataChannelId),
+}
+
+/// How to send the next QUIC datagrams to a peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Sending {
+    pub(crate) route: Route,
+    /// Whether the route may carry [jumbo packets](jumbo).
+    pub(crate) is_jumbo: bool,
+    /// Whether several datagrams may be sent with one system call.
+    pub(crate) may_batch: bool,
 }
 
 /// An error from setting a path. The table is left unchanged.
@@ -150,6 +163,7 @@ struct Peer {
     route: Option<Route>,
     /// Whether the route may carry [jumbo packets](jumbo).
     is_jumbo: bool,
+    batch_pause: BatchPause,
     /// The round-trip time of the route, as measured by connectivity checks.
     rtt: Option<Duration>,
     /// How often the route has changed, or has responded again after a silence.
@@ -174,6 +188,7 @@ impl Peer {
             id,
             route: None,
             is_jumbo: false,
+            batch_pause: BatchPause::default(),
             rtt: None,
             recoveries: 0,
             departure: None,
@@ -373,9 +388,9 @@ impl PathTable {
         self.table.read().peers.get(&addr).map(|peer| peer.id)
     }
 
-    /// Returns the route for an outgoing QUIC datagram to the synthetic address `addr`, and whether
-    /// the route may carry [jumbo packets](jumbo). Also updates the peer's counters.
-    pub(crate) fn route(&self, addr: SocketAddr, len: usize) -> Option<(Route, bool)> {
+    /// Returns how to send a QUIC datagram to the synthetic address `addr`. Also updates the peer's
+    /// counters.
+    pub(crate) fn route(&self, addr: SocketAddr, len: usize) -> Option<Sending> {
         let addr = SyntheticAddr::from_socket_addr(addr)?;
         let table = self.table.read();
         let peer = table.peers.get(&addr)?;
@@ -391,7 +406,11 @@ impl PathTable {
             self.activity.notify_one();
         }
 
-        Some((peer.route?, peer.is_jumbo))
+        Some(Sending {
+            route: peer.route?,
+            is_jumbo: peer.is_jumbo,
+            may_batch: !peer.batch_pause.is_active(),
+        })
     }
 
     /// Waits until data is sent to a peer that the driver is not watching. Sending the data marks
@@ -421,6 +440,9 @@ impl PathTable {
 
     /// Records a symptom of a connection to `peer`.
     pub(crate) fn report(&self, peer: NodeId, symptom: Symptom) {
+        if let Some(entry) = self.table.write().peers.get_mut(&SyntheticAddr::of(&peer)) {
+            entry.batch_pause.start(clock::now());
+        }
         self.symptoms.lock().insert((peer, symptom));
     }
 

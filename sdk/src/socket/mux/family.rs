@@ -8,7 +8,7 @@ use std::fmt;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use quinn::udp::{BATCH_SIZE, RecvMeta, Transmit, UdpSocketState};
@@ -20,6 +20,7 @@ use super::replace::Fault;
 use super::send_buffer::{SendBuffer, duplicate_of};
 use crate::network::datagram_socket::DatagramSocket;
 use crate::network::udp::UdpSocket;
+use crate::socket::batch::unbatched;
 
 /// Kernel buffers asked for, in bytes: 10 ms at 1.6 Gbit/s. The system may grant less.
 const SOCKET_BUFFER_LEN: usize = 2 << 20;
@@ -46,6 +47,8 @@ pub(super) struct Family {
     /// Set while the socket is waiting for a successor.
     fault: Mutex<Option<Fault>>,
     read_failures: AtomicUsize,
+    /// Whether the system has rejected a batch whose datagrams it accepts separately.
+    rejects_batches: AtomicBool,
     send_buffer: SendBuffer,
 }
 
@@ -86,6 +89,7 @@ impl Family {
             requested,
             fault: Mutex::new(None),
             read_failures: AtomicUsize::new(0),
+            rejects_batches: AtomicBool::new(false),
             send_buffer: SendBuffer::default(),
         })
     }
@@ -163,8 +167,26 @@ impl Family {
     }
 
     /// Sends without waiting.
-    #[allow(clippy::disallowed_methods, reason = "the caller has consulted the egress filter")]
+    ///
+    /// Some network adapters claim to support batches, but then reject them. The first such error
+    /// turns batching off.
     pub(super) fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        let result = self.send_once(transmit);
+        let is_batch = transmit.segment_size.is_some_and(|len| len < transmit.contents.len());
+        let Err(error) = &result else { return result };
+        if !is_batch || error.kind() == io::ErrorKind::WouldBlock {
+            return result;
+        }
+
+        unbatched(transmit).try_for_each(|datagram| self.send_once(&datagram))?;
+        if !self.rejects_batches.swap(true, Ordering::Relaxed) {
+            tracing::info!(%error, "failed to send a batch of UDP packets; sending them separately");
+        }
+        Ok(())
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "the caller has consulted the egress filter")]
+    fn send_once(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         // Without a state, QUIC makes no batches, because `max_transmit_segments` is 1.
         let result = match (&*self.socket()?, &self.state) {
             (DatagramSocket::System(socket), Some(state)) => state.try_send(socket.into(), transmit),
@@ -220,7 +242,10 @@ impl Family {
     }
 
     pub(super) fn max_transmit_segments(&self) -> usize {
-        self.state.as_ref().map_or(1, UdpSocketState::max_gso_segments)
+        match &self.state {
+            Some(state) if !self.rejects_batches.load(Ordering::Relaxed) => state.max_gso_segments(),
+            _ => 1,
+        }
     }
 
     pub(super) fn max_receive_segments(&self) -> usize {

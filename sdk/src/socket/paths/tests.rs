@@ -196,7 +196,10 @@ fn only_synthetic_addresses_are_peers() {
     paths.set(&node(1), CandidatePair::main(remote(1))).unwrap();
     let addr = SyntheticAddr::of(&node(1)).socket_addr();
     assert_eq!(paths.peer_at(addr), Some(node(1)));
-    assert_eq!(paths.route(addr, 0), Some((Route::Direct(remote(1)), false)));
+    assert_eq!(
+        paths.route(addr, 0),
+        Some(Sending { route: Route::Direct(remote(1)), is_jumbo: false, may_batch: true })
+    );
     for other in [remote(1), SocketAddr::new(addr.ip(), 2), "[fd00::1]:1".parse().unwrap()] {
         assert_eq!(paths.route(other, 0), None, "{other}");
     }
