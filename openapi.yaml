@@ -10801,8 +10801,8 @@ paths:
       summary: Reload the configuration
       description: |-
         The server rereads its configuration file, TLS certificate and token files, just as it does on
-        `SIGHUP`. If any of them is invalid, no changes are applied. Existing allocations and
-        connections are not interrupted.
+        `SIGHUP`. If any of them is invalid, no changes are applied. Connections are not interrupted, and
+        an allocation is only closed if the secret that it depends on was removed.
       operationId: reload
       responses:
         '200':

@@ -31,6 +31,7 @@ use crate::config::data_dir::DataDir;
 use crate::config::{AccessLimits, RelaySettings, ServeConfig, Setting};
 use crate::net::addresses::AddressWatch;
 use crate::net::identity::{Identity, ReloadError, Reloaded, Watched, repin};
+use crate::seeds::sites::Sites;
 use crate::service::api_tokens::{ApiTokens, RereadError};
 use crate::service::broker_channel::BrokerHandle;
 use crate::service::{Action, Actor, Service, ServiceError};
@@ -184,6 +185,7 @@ pub(crate) struct ServiceTargets {
     pub(crate) tokens: Arc<ApiTokens>,
     pub(crate) service: Arc<Service>,
     pub(crate) broker: BrokerHandle,
+    pub(crate) sites: Arc<Sites>,
     /// Applies the settings of the HTTP interface and the add-ons.
     pub(crate) apply: Box<ApplyConfig>,
 }
@@ -191,6 +193,8 @@ pub(crate) struct ServiceTargets {
 impl ServiceTargets {
     async fn configure(&self, now: UnixMs, config: ServeConfig) {
         (self.apply)(now, &config);
+        self.sites.member_relay.set_limits(config.stun_limits.relay).await;
+
         // This fails only if the broker's task has ended, which stops the server.
         let _ = self.broker.set_limits(config.access_limits).await;
     }
@@ -435,8 +439,8 @@ fn adopt(config: &mut ServeConfig, fresh: ServeConfig) {
     if let (Some(relay), Some(fresh_relay)) = (&mut config.relay, fresh.relay) {
         relay.allow = fresh_relay.allow;
         relay.deny = fresh_relay.deny;
-        config.stun_limits.relay = fresh.stun_limits.relay;
     }
+    config.stun_limits.relay = fresh.stun_limits.relay;
 
     let limits = &mut config.access_limits;
     *limits = AccessLimits {

@@ -18,7 +18,7 @@ use meetpoint_proto::wire::{MEMBER_RELAY_IP, MEMBER_RELAY_NAME, StunAccess};
 use meetpoint_relay::{
     Addresses, Config, RelayHandle, RelayKeys, RelayServer, Sockets, StunChannels, TurnConfig,
 };
-use meetpoint_turn::{DEFAULT_PORTS, Limits, Secret, Secrets, Users, node_user};
+use meetpoint_turn::{DEFAULT_PORTS, Limits, RelayLimits, RelayPolicy, Secret, Secrets, Users, node_user};
 use parking_lot::Mutex;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::watch;
@@ -33,7 +33,11 @@ use crate::util::random;
 
 /// The member relay of a server, which may not have started yet.
 #[derive(Default)]
-pub(crate) struct MemberRelay(Mutex<Option<Running>>);
+pub(crate) struct MemberRelay {
+    running: Mutex<Option<Running>>,
+    /// The limits of the last reload, which replace those in the context.
+    reloaded_limits: Mutex<Option<RelayLimits>>,
+}
 
 /// The parts of the server that the member relay needs in order to start.
 pub(crate) struct MemberRelayContext {
@@ -62,6 +66,12 @@ impl MemberRelay {
         let restrictions = Arc::clone(&context.turn_keys.borrow().restrictions);
         let keys =
             watch::Sender::new(RelayKeys { secrets: secrets.clone(), users: Users::default(), restrictions });
+
+        // Holding the lock until the relay is running ensures that no reload is missed.
+        let reloaded_limits = self.reloaded_limits.lock();
+        let mut limits = context.limits;
+        limits.relay = reloaded_limits.unwrap_or(limits.relay);
+
         let config = Config {
             turn: Some(TurnConfig {
                 ports: DEFAULT_PORTS,
@@ -74,7 +84,7 @@ impl MemberRelay {
                 over_http: true,
             }),
             http: context.http,
-            limits: context.limits,
+            limits,
             tls: context.identity.server_config(&[])?,
             trusted_proxies: Vec::new(),
             keys: keys.subscribe(),
@@ -83,7 +93,7 @@ impl MemberRelay {
         };
 
         let (server, channels) = RelayServer::new(Sockets::default(), config)?;
-        *self.0.lock() = Some(Running { secrets, handle: server.handle() });
+        *self.running.lock() = Some(Running { secrets, handle: server.handle() });
 
         let refusals = refusal_log::run(server.handle());
         let restrictions = copy_restrictions(context.turn_keys.clone(), keys);
@@ -100,14 +110,24 @@ impl MemberRelay {
         Ok(channels)
     }
 
+    /// Changes the quotas and rates, whether or not the relay has started.
+    pub(crate) async fn set_limits(&self, limits: RelayLimits) {
+        *self.reloaded_limits.lock() = Some(limits);
+
+        if let Some(handle) = self.handle() {
+            let policy = RelayPolicy { limits, allow: Vec::new(), deny: Vec::new(), draining: None };
+            handle.set_policy(&policy).await;
+        }
+    }
+
     /// Returns the relay, unless it has not started.
     pub(crate) fn handle(&self) -> Option<RelayHandle> {
-        self.0.lock().as_ref().map(|running| running.handle.clone())
+        self.running.lock().as_ref().map(|running| running.handle.clone())
     }
 
     /// Issues a credential for a session. Returns `None` if the relay has not started.
     pub(crate) fn issue(&self, now: UnixMs, presence: &PresenceId, until_unix_s: u64) -> Option<StunAccess> {
-        let Running { secrets, .. } = self.0.lock().clone()?;
+        let Running { secrets, .. } = self.running.lock().clone()?;
         let (username, password) = secrets.mint(&node_user(presence), until_unix_s);
         let stream_nonce = Some(secrets.stream_nonce(&username, now.unsigned() / 1000));
 
@@ -122,7 +142,7 @@ impl MemberRelay {
 
     /// Adds the password for the username in `access`, unless the relay has not started.
     pub(crate) fn add_password(&self, now: UnixMs, access: &mut StunAccess) {
-        let Some(Running { secrets, .. }) = self.0.lock().clone() else { return };
+        let Some(Running { secrets, .. }) = self.running.lock().clone() else { return };
 
         access.password = secrets.password(&access.username);
         access.stream_nonce = Some(secrets.stream_nonce(&access.username, now.unsigned() / 1000));
@@ -133,7 +153,7 @@ impl MemberRelay {
     pub(crate) fn authorize(&self, login: &str) -> Option<RelayHandle> {
         let credential = login.strip_prefix(MEMBER_RELAY_NAME)?.strip_prefix(' ')?;
         let (username, password) = credential.split_once(' ')?;
-        let Running { secrets, handle } = self.0.lock().clone()?;
+        let Running { secrets, handle } = self.running.lock().clone()?;
 
         bool::from(secrets.password(username).as_bytes().ct_eq(password.as_bytes())).then_some(handle)
     }

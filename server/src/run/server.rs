@@ -370,6 +370,7 @@ fn reload_targets(app: &App, data: &Arc<DataDir>) -> Arc<ServiceTargets> {
         tokens: Arc::clone(&app.keys.api_tokens),
         service: Arc::clone(&app.service),
         broker: app.broker.clone(),
+        sites: Arc::clone(&app.links.linker.sites),
         apply: Box::new(move |now, config| configured.configure(now, config)),
     })
 }

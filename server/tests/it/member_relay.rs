@@ -4,8 +4,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use hyper::Method;
 use meetpoint_proto::wire::{ClientMessage, MEMBER_RELAY_NAME, ServerMessage, StunAccess};
-use meetpoint_test_support::turn_client::Client;
-use meetpoint_turn::message::CREATE_PERMISSION;
+use meetpoint_test_support::turn_client::{Client, TRANSPORT};
+use meetpoint_turn::message::{ALLOCATE, CREATE_PERMISSION};
 use serde_json::{Value, json};
 
 use crate::client::{call, get};
@@ -69,6 +69,32 @@ async fn a_seed_enables_the_relay_only_for_the_nodes_of_its_cluster() {
     assert_eq!(alice.code(CREATE_PERMISSION, &[], Some(outside)).await, Some(403));
 
     assert_eq!(get("/v1/relay/endpoints").admin(&server).await.json()["items"], json!([]));
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_reload_changes_the_limits_before_and_after_the_relay_starts() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("meetpoint.toml");
+    std::fs::write(&file, "").unwrap();
+    let flags = [&FLAGS[..], &["--config", file.to_str().unwrap()]].concat();
+    let server = Running::with_source(&dir.path().join("data"), &flags).await;
+    let limit_allocations = async |limit: u32| {
+        std::fs::write(&file, format!("relay-allocations = {limit}")).unwrap();
+        let reloaded = call(Method::POST, "/v1/reload").admin(&server).await;
+        assert_eq!(reloaded.json()["changed"], json!(["relay-allocations"]));
+    };
+
+    limit_allocations(1).await;
+    put_seed(&server, "default", "", Some(true)).await;
+    let (mut alice_control, access) = join(&server, &Node::new(1, "alice", &server.join_token())).await;
+    let _alice = allocate(&server, &mut alice_control, &access.unwrap()).await;
+    let (_bob_control, access) = join(&server, &Node::new(2, "bob", &server.join_token())).await;
+    let mut bob = log_in(&server, &access.unwrap()).await;
+    assert_eq!(bob.code(ALLOCATE, &[TRANSPORT], None).await, Some(508));
+
+    limit_allocations(2).await;
+    bob.allocate().await;
     server.stop().await.unwrap();
 }
 

@@ -89,8 +89,8 @@ impl App {
 /// Reload the configuration
 ///
 /// The server rereads its configuration file, TLS certificate and token files, just as it does on
-/// `SIGHUP`. If any of them is invalid, no changes are applied. Existing allocations and
-/// connections are not interrupted.
+/// `SIGHUP`. If any of them is invalid, no changes are applied. Connections are not interrupted, and
+/// an allocation is only closed if the secret that it depends on was removed.
 #[utoipa::path(
     post, path = "/v1/reload", tag = "status", operation_id = "reload", security(("admin" = [])),
     responses(
