@@ -105,15 +105,19 @@ tests:
         eval_time: 9m
         exp_samples: [{ labels: '{alertname="MeetpointNoLeader",job="meetpoint"}', value: 1 }]
 
-  - name: one certificate has ended, and another one ends in a week
+  - name: one certificate has ended, one has not been renewed, and one is only short-lived
     interval: 1m
     input_series:
       - { series: 'up{job="meetpoint",instance="a"}', values: '1x10' }
       - { series: 'meetpoint_certificate_not_after_seconds{job="meetpoint",instance="a"}', values: '10x10' }
       - { series: 'meetpoint_certificate_not_after_seconds{job="meetpoint",instance="b"}', values: '600000x10' }
+      - { series: 'meetpoint_certificate_not_after_seconds{job="meetpoint",instance="c"}', values: '500000x10' }
+      - { series: 'meetpoint_warnings{job="meetpoint",instance="a",code="certificate_ended"}', values: '1x10' }
+      - { series: 'meetpoint_warnings{job="meetpoint",instance="b",code="certificate_order"}', values: '1x10' }
+      - { series: 'meetpoint_warnings{job="meetpoint",instance="c",code="certificate_order"}', values: '0x10' }
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 5m
+        eval_time: 4m
         exp_samples:
           - { labels: '{alertname="MeetpointCertificateEnds",instance="a"}', value: 1 }
           - { labels: '{alertname="MeetpointCertificateEnds",instance="b"}', value: 1 }

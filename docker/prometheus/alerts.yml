@@ -75,7 +75,10 @@ groups:
           summary: "{{ $labels.instance }} has saved a copy of changes that the other servers have lost"
           action: "Run `meetpoint servers` to see what was lost and where the copy is. No other server has these changes, so move the copy out of the data directory instead of deleting it."
       - alert: MeetpointCertificateEnds
-        expr: meetpoint_certificate_not_after_seconds - time() < 14 * 86400
+        # Certificates for IP addresses last less than a week. The server's warnings take that into account.
+        expr: >-
+          meetpoint_certificate_not_after_seconds - time() < 14 * 86400
+          and on (job, instance) meetpoint_warnings{code=~"certificate_(ends|ended|order)"} > 0
         labels: { severity: warning }
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
