@@ -89,6 +89,7 @@ async fn audit_log_records_actions() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_guesser_does_not_fill_the_log() {
     let (server, _dir) = Running::fresh(&[]).await;
     // From a single address the guesser would be blocked earlier.
