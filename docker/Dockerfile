@@ -87,6 +87,7 @@ ENV PATH=/usr/local/bin TMPDIR=/data
 ENV MEETPOINT_VOLUME=/data
 # The binaries that the server offers for download. Release images include this directory. If it is
 # missing, the server only offers its own executable.
+# This is the former name of MEETPOINT_BINARIES, so users can override it with either name.
 ENV MEETPOINT_PROGRAMS=/usr/share/meetpoint/programs
 WORKDIR /data
 VOLUME /data

@@ -11,7 +11,7 @@
 # For a new installation, first create the settings file as described in compose.yaml.
 #
 # This setup has some drawbacks compared to host networking. All relay allocations share four ports
-# (see "Sharing a few ports" in docs/guides/relay.md). The server has a single address, so it relies
+# (see "Sharing a few ports" in docs/guides/relay-network.md). The server has a single address, so it relies
 # on other nodes to test whether a node is publicly reachable. Clients on this machine appear to
 # come from the bridge's gateway address.
 #
@@ -35,6 +35,7 @@ services:
       # stop_grace_period.
       MEETPOINT_DRAIN_TIMEOUT: ${MEETPOINT_DRAIN_TIMEOUT:-20s}
       # Repeats the image's default, because listing the variable without a value would unset it.
+      # This is the former name of MEETPOINT_BINARIES, so you can override it with either name.
       MEETPOINT_PROGRAMS: ${MEETPOINT_PROGRAMS:-/usr/share/meetpoint/programs}
       # All other settings (see docs/reference/configuration.md) are passed through from the `.env`
       # file in this directory, or from your shell. Paths refer to files inside the container.
@@ -45,7 +46,8 @@ services:
         MEETPOINT_ADMIN_NETWORK, MEETPOINT_ADMIN_TOKEN, MEETPOINT_ADMIN_TOKEN_FILE,
         MEETPOINT_ADMIT_RELAYED, MEETPOINT_ALLOW_ORIGIN,
         MEETPOINT_ANNOUNCE, MEETPOINT_ANNOUNCE_GROUP, MEETPOINT_ANNOUNCE_INTERVAL,
-        MEETPOINT_ANNOUNCE_NAME, MEETPOINT_AUDIT_RETENTION, MEETPOINT_CLUSTER_NETWORK_TYPE,
+        MEETPOINT_ANNOUNCE_NAME, MEETPOINT_AUDIT_RETENTION, MEETPOINT_BINARIES,
+        MEETPOINT_CLUSTER_NETWORK_TYPE,
         MEETPOINT_CONFIG, MEETPOINT_DATA, MEETPOINT_EDGE,
         MEETPOINT_ELECTION_TIMEOUT, MEETPOINT_FOREIGN_CLUSTERS,
         MEETPOINT_HTTP, MEETPOINT_JOIN, MEETPOINT_JOIN_TOKEN, MEETPOINT_LIMIT_CONNECTIONS,
@@ -61,6 +63,7 @@ services:
         MEETPOINT_NOTIFY_SMTP, MEETPOINT_NOTIFY_SMTP_PASSWORD, MEETPOINT_NOTIFY_SMTP_USER,
         MEETPOINT_NOTIFY_WEBHOOK, MEETPOINT_NOTIFY_WEBHOOK_SECRET, MEETPOINT_OPEN_JOIN,
         MEETPOINT_PRIVATE_NETWORK, MEETPOINT_PUBLIC, MEETPOINT_PUBLIC_CERT,
+        MEETPOINT_PUBLIC_CERT_KEY,
         MEETPOINT_PUBLIC_DOMAIN, MEETPOINT_PUBLIC_HTTP, MEETPOINT_PUBLIC_HTTPS,
         MEETPOINT_PUBLIC_KEY, MEETPOINT_PUBLIC_PORTS, MEETPOINT_PUBLIC_PROXY,
         MEETPOINT_PUBLIC_REQUESTS_PER_SOURCE, MEETPOINT_RAFT_ADDR, MEETPOINT_RAFT_ADVERTISE,

@@ -75,7 +75,8 @@ pub(crate) use node::{Discover, NodeArgs, SeedOrUrl};
 pub(crate) use notifications::{NotificationsArgs, NotificationsCommand};
 pub(crate) use offer::{Address, Network, Offer};
 pub(crate) use operator::{
-    AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, NodesCommand, ServerArgs, StatusArgs,
+    AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, MachineCommand, NodesArgs, NodesCommand, ServerArgs,
+    StatusArgs,
 };
 pub(crate) use origins::{OriginsArgs, OriginsCommand};
 pub(crate) use pass_source::{NODE_ID_VARIABLE, NodeIdArgs, PassSourceArgs, SignArgs};

@@ -6,7 +6,7 @@
 use std::ffi::OsString;
 use std::fmt::Write as _;
 
-use clap::{Command, CommandFactory};
+use clap::{Arg, Command, CommandFactory};
 
 use crate::args::Cli;
 
@@ -83,32 +83,35 @@ const SERVE_FLAGS: [(&str, &str); 14] = [
     ("config", "Configuration file (TOML)"),
 ];
 
-/// The sections that follow the common flags in `serve --help`: the heading that a flag declares,
-/// and the one that is shown.
-const SERVE_SECTIONS: [(&str, &str); 14] = [
-    ("Automatic certificates", "Automatic certificates"),
-    ("TLS", "TLS"),
-    ("Listening", "Listening"),
-    ("Relay", "Relay"),
-    ("Quotas", "Relay quotas"),
-    ("Cluster", "Cluster"),
-    ("Access", "Access"),
-    ("Limits", "Limits"),
-    ("LAN announcements", "LAN announcements"),
-    ("", "Other settings"),
-    ("Replication", "Add-on: replicated servers"),
-    ("Logs", "Add-on: logs"),
-    ("Public addresses", "Add-on: publishing"),
-    ("Notifications", "Add-on: notifications"),
+/// The topics of `serve --help TOPIC`, in order: the topic's name, the heading that its flags
+/// declare, and the heading that is shown.
+const SERVE_TOPICS: [(&str, &str, &str); 14] = [
+    ("acme", "Automatic certificates", "Automatic certificates"),
+    ("tls", "TLS", "TLS"),
+    ("listening", "Listening", "Listening"),
+    ("relay", "Relay", "Relay"),
+    ("quotas", "Quotas", "Relay quotas"),
+    ("cluster", "Cluster", "Cluster"),
+    ("access", "Access", "Access"),
+    ("limits", "Limits", "Limits"),
+    ("announcements", "LAN announcements", "LAN announcements"),
+    ("other", "", "Other settings"),
+    ("replication", "Replication", "Add-on: replicated servers"),
+    ("logs", "Logs", "Add-on: logs"),
+    ("publishing", "Public addresses", "Add-on: publishing"),
+    ("notifications", "Notifications", "Add-on: notifications"),
 ];
+/// The topic that includes all flags.
+const ALL_TOPICS: &str = "all";
 
 /// The command line, with the help pages for these arguments.
 pub(crate) fn command(args: &[OsString]) -> Command {
     let command = Cli::command();
     let template = overview(&command);
     let command = command.help_template(template);
-    if args.iter().any(|arg| arg == "--help" || arg == "help") {
-        return command.mut_subcommand("serve", arrange_serve_flags);
+    if let Some(index) = args.iter().position(|arg| arg == "--help" || arg == "help") {
+        let topic = args.get(index + 1).and_then(|word| word.to_str()).unwrap_or_default();
+        return command.mut_subcommand("serve", |serve| serve_help(serve, topic));
     }
 
     // A template applies to both -h and --help.
@@ -121,19 +124,41 @@ pub(crate) fn command(args: &[OsString]) -> Command {
     })
 }
 
+/// Limits the help to the flags of `topic`, or to the common ones if there is no such topic.
+fn serve_help(serve: Command, topic: &str) -> Command {
+    if topic == ALL_TOPICS {
+        return arrange_serve_flags(serve);
+    }
+
+    let heading = SERVE_TOPICS.iter().find(|(name, ..)| *name == topic).map(|(_, declared, _)| *declared);
+    let is_shown = |arg: &Arg| match heading {
+        Some(heading) => arg.get_help_heading().unwrap_or_default() == heading,
+        None => SERVE_FLAGS.iter().any(|(long, _)| arg.get_long() == Some(long)),
+    };
+    let serve = serve.mut_args(|arg| if is_shown(&arg) { arg } else { arg.hide(true) });
+
+    let mut topics = String::from("For the other options, run `meetpoint serve --help TOPIC`:\n");
+    for (name, _, shown) in SERVE_TOPICS {
+        let _ = writeln!(topics, "  {name:13}  {shown}");
+    }
+    let _ = write!(topics, "  {ALL_TOPICS:13}  All options");
+
+    arrange_serve_flags(serve).after_long_help(topics)
+}
+
 /// Lists the common flags first and the add-ons last. clap orders the sections by their first flag.
 fn arrange_serve_flags(mut serve: Command) -> Command {
     let mut flags = Vec::new();
     for arg in serve.get_arguments() {
         let common = SERVE_FLAGS.iter().position(|(long, _)| arg.get_long() == Some(long));
         let heading = arg.get_help_heading().unwrap_or_default();
-        let section = SERVE_SECTIONS.iter().position(|(declared, _)| *declared == heading);
+        let section = SERVE_TOPICS.iter().position(|(_, declared, _)| *declared == heading);
         flags.push((section.filter(|_| common.is_none()), common, arg.get_id().clone()));
     }
     flags.sort_by_key(|(section, common, _)| (*section, *common));
 
     for (order, (section, _, id)) in flags.into_iter().enumerate() {
-        let heading = section.map(|index| SERVE_SECTIONS[index].1);
+        let heading = section.map(|index| SERVE_TOPICS[index].2);
         serve = serve.mut_arg(id, |arg| arg.help_heading(heading).display_order(order));
     }
     serve
@@ -171,7 +196,7 @@ fn serve_summary(serve: &Command) -> String {
     }
     page + "\nBy default, the cluster is private until a public seed is registered.\n\
             On a public host, --public is enough to set up the seed, STUN and the relay.\n\
-            See `meetpoint serve --help` for all flags, environment variables and defaults."
+            See `meetpoint serve --help` for details, and for the other options by topic."
 }
 
 /// The start of a template, up to its first heading.

@@ -89,7 +89,7 @@ pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
         return Err(Failure::no_server(format!(
             "this machine is not logged in, and no server is running at {LOCAL_URL}; to log in, \
              run `meetpoint invite` on the server, then run the command it prints on this machine. \
-             Alternatively, specify a server with --rendezvous URL"
+             Alternatively, specify a server with --server URL"
         )));
     }
     resolve(args)

@@ -1,4 +1,4 @@
-//! The example from the README: joins a cluster as `alice` and sends a message to `bob`.
+//! Joins a cluster as `alice` and sends a message to `bob`.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

@@ -53,11 +53,11 @@ pub(crate) async fn log(args: LogArgs) -> Result<(), Failure> {
             let done = format!("removing entries before number {before} from log {}", of.log);
             change(&of.at, Method::DELETE, &path, json!({ "log": of.log, "before": before }), done).await
         }
-        LogCommand::Delete(of) => {
+        LogCommand::Remove(of) => {
             let result = json!({ "log": of.log, "deleted": true });
             change(&of.at, Method::DELETE, &log_path(&of), result, format!("deleted log {}", of.log)).await
         }
-        LogCommand::DeleteGroup(args) => {
+        LogCommand::RemoveGroup(args) => {
             let GroupArgs { of, group } = &args;
             let result = json!({ "log": of.log, "group": group, "deleted": true });
             let done = format!("deleted group {group} from log {}", of.log);
@@ -70,11 +70,12 @@ pub(crate) async fn log(args: LogArgs) -> Result<(), Failure> {
         }
         LogCommand::Retry(args) => settle(&args, Method::POST, "aside/retry", "retried").await,
         LogCommand::Dismiss(args) => settle(&args, Method::DELETE, "aside", "dismissed").await,
-        LogCommand::Mailboxes(MailboxesArgs { command: None, at }) => {
-            list(&at, Access::Read, &cluster_path(&at, "mailboxes"), tables::mailboxes).await
-        }
+        LogCommand::Mailboxes(
+            MailboxesArgs { command: None, at }
+            | MailboxesArgs { command: Some(MailboxesCommand::List(at)), .. },
+        ) => list(&at, Access::Read, &cluster_path(&at, "mailboxes"), tables::mailboxes).await,
         LogCommand::Mailboxes(MailboxesArgs {
-            command: Some(MailboxesCommand::Delete { at, member }),
+            command: Some(MailboxesCommand::Remove { at, member }),
             ..
         }) => {
             let path = cluster_path(&at, &format!("mailboxes/{}", segment(&member)));

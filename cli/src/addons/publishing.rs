@@ -51,7 +51,8 @@ pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
     let ClusterArgs { server, cluster } = args.at;
     let path = |list: &str| format!("/v1/clusters/{}/{list}", segment(&cluster));
     let item = |list: &str, name: &str| format!("{}/{}", path(list), segment(name));
-    let client = Client::new(&server, if args.command.is_some() { Access::Change } else { Access::Read })?;
+    let is_listing = matches!(args.command, Some(PublishingCommand::List) | None);
+    let client = Client::new(&server, if is_listing { Access::Read } else { Access::Change })?;
     match args.command {
         Some(PublishingCommand::Allow { publisher, addresses, max_addresses, max_connections }) => {
             let body = json!({ "addresses": addresses, "max_addresses": max_addresses, "max_connections": max_connections });
@@ -67,11 +68,11 @@ pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
                 format!("revoked publishing permission for {publisher}")
             })
         }
-        Some(PublishingCommand::Release { address }) => {
+        Some(PublishingCommand::Remove { address }) => {
             client.delete(&item("publications", &address.to_string())).await?;
             show(&server, &json!({ "address": address, "released": true }), || format!("released {address}"))
         }
-        None => {
+        Some(PublishingCommand::List) | None => {
             let published = client.get(&path("publications")).await?;
             let publishers = client.items(&path("publishers")).await?;
             warn_if_off(&parse(&published)?);

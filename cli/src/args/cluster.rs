@@ -137,8 +137,8 @@ pub(crate) struct RestartArgs {
     #[arg(long, value_name = "TAG")]
     pub(crate) only: Option<String>,
     /// Abort if a member does not come back within this time.
-    #[arg(long, alias = "timeout", value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
-    pub(crate) patience: Duration,
+    #[arg(long, alias = "patience", value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
+    pub(crate) timeout: Duration,
     #[command(flatten)]
     pub(crate) at: AtMemberArgs,
 }
@@ -309,7 +309,8 @@ pub(crate) enum StateCommand {
         member: SocketArgs,
     },
     /// Delete a key.
-    Delete {
+    #[command(alias = "delete")]
+    Remove {
         /// Name of the key.
         key: String,
         #[command(flatten)]

@@ -97,7 +97,8 @@ pub(crate) enum TokensCommand {
     /// Revoke the old admin or viewer token after a rotation.
     ///
     /// The old token stops working immediately, instead of at the end of the overlap period.
-    DropReplaced {
+    #[command(alias = "drop-replaced")]
+    RevokeReplaced {
         #[command(flatten)]
         server: ServerArgs,
         /// Which token to revoke.
@@ -192,7 +193,8 @@ pub(crate) enum RevocationsCommand {
     /// Allow a revoked node to join again.
     ///
     /// The node needs a new join token.
-    Lift {
+    #[command(alias = "lift")]
+    Remove {
         #[command(flatten)]
         at: ClusterArgs,
         /// Name or ID of the node.

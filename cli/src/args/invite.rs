@@ -19,7 +19,7 @@ pub(crate) struct InviteArgs {
     ///
     /// By default, uses the URL of a seed that points to this server. If there is none, falls back
     /// to --server, and then to one of this machine's addresses.
-    #[arg(long, value_name = "URL", value_parser = super::node::url)]
+    #[arg(long = "join-url", alias = "url", value_name = "URL", value_parser = super::node::url)]
     pub(crate) url: Option<String>,
     /// How long the invitation is valid.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]

@@ -15,7 +15,8 @@ pub(crate) struct JoinArgs {
     /// Can be repeated. Defaults to the server saved by `meetpoint login`, or to
     /// `http://127.0.0.1:8080` if you are not logged in.
     #[arg(
-        long,
+        long = "server",
+        alias = "rendezvous",
         env = "MEETPOINT_RENDEZVOUS",
         value_name = "URL",
         value_delimiter = ',',

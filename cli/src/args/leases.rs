@@ -17,10 +17,13 @@ pub(crate) struct LeasesArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeasesCommand {
+    /// List the leases and their holders. This is the default.
+    List,
     /// Force the release of a lease.
     ///
     /// If another node is waiting for the lease, that node acquires it.
-    Break {
+    #[command(alias = "break")]
+    Remove {
         /// Name of the lease.
         name: String,
     },

@@ -29,7 +29,8 @@ pub(crate) struct NetcheckArgs {
     /// the server saved by `meetpoint login`, or to `http://127.0.0.1:8080` if you are not logged
     /// in.
     #[arg(
-        long,
+        long = "server",
+        alias = "rendezvous",
         env = "MEETPOINT_RENDEZVOUS",
         value_name = "URL",
         value_delimiter = ',',

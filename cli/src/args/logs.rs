@@ -45,11 +45,13 @@ pub(crate) enum LogCommand {
         before: u64,
     },
     /// Delete a log, including its entries and consumer groups.
-    Delete(OneLogArgs),
+    #[command(alias = "delete")]
+    Remove(OneLogArgs),
     /// Delete a consumer group.
     ///
     /// The group is recreated when the next consumer joins it.
-    DeleteGroup(GroupArgs),
+    #[command(alias = "delete-group")]
+    RemoveGroup(GroupArgs),
     /// List a consumer group's dead letters.
     ///
     /// A dead letter is an entry that the group has failed to process too many times. The most
@@ -216,10 +218,13 @@ pub(crate) struct MailboxesArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MailboxesCommand {
+    /// List the mailboxes. This is the default.
+    List(ClusterArgs),
     /// Delete all messages stored for a member.
     ///
     /// The senders are not notified.
-    Delete {
+    #[command(alias = "delete")]
+    Remove {
         #[command(flatten)]
         at: ClusterArgs,
         /// Name of the member.

@@ -17,23 +17,24 @@ use super::{PassSourceArgs, duration, heading};
 pub(crate) struct NodeArgs {
     /// URL of a rendezvous server (`http://HOST:PORT` or `https://HOST:PORT`).
     ///
-    /// If the server's fingerprint is known, TLS is used regardless of the scheme. Can be repeated,
-    /// so that the node can fail over to another server. If no server or discovery source is
-    /// configured, the node connects to 127.0.0.1:8080.
+    /// A seed address (`NAME@HOST:PORT`) is also accepted. If the server's fingerprint is known,
+    /// TLS is used regardless of the scheme. Can be repeated, so that the node can fail over to
+    /// another server. The servers in MEETPOINT_SEEDS are added to these. If no server or discovery
+    /// source is configured, the node connects to 127.0.0.1:8080.
     #[arg(
-        long,
+        long = "server",
+        alias = "rendezvous",
         env = "MEETPOINT_RENDEZVOUS",
         value_name = "URL",
         value_delimiter = ',',
-        value_parser = url,
+        value_parser = server,
         help_heading = heading::JOIN
     )]
-    pub(crate) rendezvous: Vec<String>,
-    /// Rendezvous server, specified as a seed address or a URL.
-    ///
-    /// Can be repeated.
+    pub(crate) servers: Vec<SeedOrUrl>,
+    /// Further servers. This is not an alias of --server, because it has its own variable.
     #[arg(
         long = "seed",
+        hide = true,
         env = "MEETPOINT_SEEDS",
         value_name = "NAME@HOST:PORT",
         value_delimiter = ',',
@@ -448,6 +449,11 @@ fn socket(text: &str) -> Result<SocketAddr, String> {
 
 pub(super) fn url(text: &str) -> Result<String, String> {
     text.parse::<meetpoint::ServerUrl>().map(|_| text.to_owned()).map_err(text_of)
+}
+
+/// Parses a URL or a seed address. Text that is neither gets the error for a URL.
+fn server(text: &str) -> Result<SeedOrUrl, String> {
+    if text.contains('@') { text.parse() } else { url(text).map(SeedOrUrl::Url) }
 }
 
 pub(super) fn domain(text: &str) -> Result<String, String> {

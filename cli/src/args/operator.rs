@@ -91,10 +91,10 @@ pub(crate) struct NodesArgs {
     /// Remove nodes that have been offline for at least this many days.
     ///
     /// The nodes are not revoked, but they need a join token or cluster secret to join again.
-    #[arg(long, value_name = "DAYS", conflicts_with = "name")]
-    pub(crate) forget_away: Option<NonZeroU16>,
+    #[arg(long, alias = "forget-away", value_name = "DAYS", conflicts_with = "name")]
+    pub(crate) remove_offline: Option<NonZeroU16>,
     /// List only the nodes of this user.
-    #[arg(long, value_name = "USER", conflicts_with_all = ["name", "forget_away"])]
+    #[arg(long, value_name = "USER", conflicts_with_all = ["name", "remove_offline"])]
     pub(crate) owner: Option<String>,
     /// Name or ID of a node to show in detail.
     ///
@@ -105,6 +105,20 @@ pub(crate) struct NodesArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodesCommand {
+    /// List the registered nodes. This is the default.
+    List {
+        #[command(flatten)]
+        at: ClusterArgs,
+        /// List only the nodes of this user.
+        #[arg(long, value_name = "USER")]
+        owner: Option<String>,
+    },
+    #[command(flatten)]
+    Machine(MachineCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MachineCommand {
     /// List machines that are waiting for approval.
     ///
     /// A machine needs approval if its join token was created with --approval.
@@ -124,7 +138,7 @@ pub(crate) enum NodesCommand {
     },
     /// Reject a pending machine.
     ///
-    /// Its key remains blocked until you run `meetpoint revocations lift`.
+    /// Its key remains blocked until you run `meetpoint revocations remove`.
     Deny {
         #[command(flatten)]
         at: ClusterArgs,
@@ -146,8 +160,8 @@ pub(crate) enum NodesCommand {
     ///
     /// An invited machine also loses its own join token. Shared join tokens remain valid. If a new
     /// machine has logged in under the same name, it takes over as with `meetpoint nodes replace`.
-    #[command(aliases = ["remove", "rm"])]
-    Delete {
+    #[command(aliases = ["delete", "rm"])]
+    Remove {
         #[command(flatten)]
         at: ClusterArgs,
         /// Name or ID of the node to remove.

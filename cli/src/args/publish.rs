@@ -46,6 +46,8 @@ pub(crate) struct PublishingArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PublishingCommand {
+    /// List the public addresses and who may publish. This is the default.
+    List,
     /// Grant a machine permission to publish offers.
     ///
     /// The grant can also apply to all machines that use a particular join token. It replaces any
@@ -83,7 +85,8 @@ pub(crate) enum PublishingCommand {
     /// Release an address held by an offline machine.
     ///
     /// Another machine can then claim the address.
-    Release {
+    #[command(alias = "release")]
+    Remove {
         /// Full domain name, subdomain or port to release.
         address: Address,
     },

@@ -73,7 +73,8 @@ pub(crate) enum RelayCommand {
         /// For a user who authenticated with a pass (JWT), this is `CLUSTER/OWNER`.
         user: String,
     },
-    /// Close an allocation (same as `relay sessions end`).
+    /// Close an allocation (same as `relay sessions remove`).
+    #[command(hide = true)]
     Kill {
         #[command(flatten)]
         server: ServerArgs,
@@ -147,7 +148,8 @@ pub(crate) enum SecretsCommand {
     /// Revoke a secret immediately.
     ///
     /// All credentials derived from it become invalid.
-    Drop {
+    #[command(alias = "drop")]
+    Remove {
         #[command(flatten)]
         server: ServerArgs,
         /// Secret ID, as shown by `meetpoint relay secrets list`.
@@ -165,7 +167,8 @@ pub(crate) enum SessionsCommand {
     /// Close an allocation.
     ///
     /// The client can create a new allocation as long as its credentials are valid.
-    End {
+    #[command(alias = "end")]
+    Remove {
         #[command(flatten)]
         server: ServerArgs,
         /// Allocation ID, as shown by `meetpoint relay sessions`.

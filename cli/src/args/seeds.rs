@@ -81,7 +81,8 @@ pub(crate) enum SeedsCommand {
     },
     /// Add a seed or change its address.
     ///
-    /// Once a DYNAMIC cluster has an approved public seed, it behaves like a PUBLIC cluster.
+    /// Once a DYNAMIC cluster has an approved public seed, nodes on the internet can join it.
+    /// Unlike a cluster of the type PUBLIC, it also admits nodes that are behind a NAT.
     Put {
         #[command(flatten)]
         change: SeedChangeArgs,
@@ -146,8 +147,8 @@ pub(crate) enum SeedsCommand {
         ///
         /// The seed continues to drain even if the command times out. By default, there is no
         /// timeout.
-        #[arg(long, requires = "wait", value_name = "DURATION", value_parser = duration::parse)]
-        patience: Option<Duration>,
+        #[arg(long, alias = "patience", requires = "wait", value_name = "DURATION", value_parser = duration::parse)]
+        timeout: Option<Duration>,
         /// Name of the seed.
         name: String,
     },
@@ -161,7 +162,8 @@ pub(crate) enum SeedsCommand {
     /// Delete a seed.
     ///
     /// If a DYNAMIC cluster has no public seeds left, it behaves like a PRIVATE cluster again.
-    Delete {
+    #[command(alias = "delete")]
+    Remove {
         #[command(flatten)]
         change: SeedChangeArgs,
         /// Name of the seed.

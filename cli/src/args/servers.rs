@@ -21,6 +21,8 @@ pub(crate) struct ServersArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ServersCommand {
+    /// List the servers. This is the default.
+    List,
     /// Remove a server permanently, for example after it has failed.
     Remove {
         /// Name or Raft address of the server.
@@ -35,8 +37,8 @@ pub(crate) enum ServersCommand {
         #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
         delay: Option<Duration>,
         /// Abort if a server does not come back within this time.
-        #[arg(long, alias = "timeout", value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
-        patience: Duration,
+        #[arg(long, alias = "patience", value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
+        timeout: Duration,
     },
     /// Recover from the permanent loss of a majority of servers.
     ///

@@ -98,7 +98,7 @@ async fn ask_servers(login: &Login) -> Result<(Vec<ServerProbe>, Option<NatBehav
     let mut asked = Vec::new();
     for url in &login.rendezvous {
         let server: ServerUrl =
-            url.parse().map_err(|error| Failure::usage(format!("invalid --rendezvous {url}: {error}")))?;
+            url.parse().map_err(|error| Failure::usage(format!("invalid --server {url}: {error}")))?;
         asked.push(ask(url, &server, login).await?);
     }
 

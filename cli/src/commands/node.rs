@@ -114,8 +114,7 @@ pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
         .insecure_http(args.insecure_http);
     builder = args.cluster.iter().fold(builder, meetpoint::Builder::cluster);
     builder = args.name.iter().fold(builder, meetpoint::Builder::name);
-    builder = args.rendezvous.iter().fold(builder, meetpoint::Builder::server);
-    builder = args.seeds.iter().fold(builder, |builder, seed| match seed {
+    builder = args.servers.iter().chain(&args.seeds).fold(builder, |builder, server| match server {
         SeedOrUrl::Seed(seed) => builder.seed(seed),
         SeedOrUrl::Url(url) => builder.server(url),
     });

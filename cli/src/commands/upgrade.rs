@@ -123,7 +123,7 @@ async fn signed(source: &Source, key: Option<&VerifyingKey>) -> Result<(ProgramL
     else {
         return Err(Failure::failed(format!(
             "the server does not offer a signed release; ask its operator to provide one with \
-             `meetpoint serve --programs`, or {UNSIGNED_REMEDY}"
+             `meetpoint serve --binaries`, or {UNSIGNED_REMEDY}"
         )));
     };
     if Signature::from_slice(&signature).and_then(|signature| key.verify_strict(&text, &signature)).is_err() {
@@ -145,7 +145,7 @@ fn of_own_system(list: &ProgramList) -> Result<&Program, Failure> {
     list.programs.get(&system).ok_or_else(|| {
         Failure::failed(format!(
             "the server does not offer a binary for {system}; ask its operator to provide one \
-             with `meetpoint serve --programs`"
+             with `meetpoint serve --binaries`"
         ))
     })
 }

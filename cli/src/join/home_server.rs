@@ -17,7 +17,7 @@ impl HomeServer {
     pub(crate) async fn find(login: &Login) -> Result<Self, Failure> {
         let pins = login.server_pins();
         let mut failure =
-            Failure::no_server("no server is configured; run `meetpoint login` or use --rendezvous");
+            Failure::no_server("no server is configured; run `meetpoint login` or use --server");
         for url in &login.rendezvous {
             let url: ServerUrl = url.parse().map_err(Failure::usage)?;
             match open_pinned_stream(&url, &pins, login.insecure_http).await {

@@ -160,7 +160,7 @@ codes! {
     /// The operator removed the node from the cluster.
     Removed = "removed",
         "the operator removed this node from the cluster; ask the operator to lift the revocation \
-         (`meetpoint revocations lift`)";
+         (`meetpoint revocations remove`)";
     /// The cluster's effective network changed, so the node must be admitted again.
     ClusterChanged = "cluster_changed",
         "the cluster switched between PUBLIC and PRIVATE; the node will rejoin automatically under the new \

@@ -65,8 +65,8 @@ words!(
         Private = "PRIVATE",
         /// The cluster only admits nodes that have a public address.
         Public = "PUBLIC",
-        /// The cluster is effectively PUBLIC if it has a publicly reachable seed, and effectively
-        /// PRIVATE otherwise.
+        /// The cluster is effectively PUBLIC if it has an approved seed with a public address,
+        /// even if that seed is down. Otherwise, it is effectively PRIVATE.
         Dynamic = "DYNAMIC",
     } allowed "PRIVATE|PUBLIC|DYNAMIC"
 );

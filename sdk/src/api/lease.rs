@@ -214,7 +214,7 @@ impl Lease {
     /// Waits until this node loses the lease.
     ///
     /// This happens if the lease cannot be renewed, if the operator revokes it with
-    /// `meetpoint leases break`, or if the node shuts down. Other nodes must then wait one tenth of
+    /// `meetpoint leases remove`, or if the node shuts down. Other nodes must then wait one tenth of
     /// the TTL before they can acquire the lease, which gives you time to stop your work. This
     /// grace period does not apply if the operator revoked the lease.
     ///

@@ -38,8 +38,8 @@ export function firstSteps(store) {
     step('Run the command from the invitation on the new machine. Then choose which services to offer to other nodes, such as SSH:', 'meetpoint up --offer ssh=22')),
     h('p', {}, 'Alternatively, test a connection between two nodes using the join token in ', h('code', {}, 'meetpoint-data/join-token'), ':'),
     h('ol', { class: 'steps' },
-      step('Start a node that echoes everything it receives:', `meetpoint node --rendezvous ${at} --join-token mpj1... --name bob --echo`),
-      step('Start a second node that connects to the first:', `meetpoint node --rendezvous ${at} --join-token mpj1... --name alice --connect bob`)),
+      step('Start a node that echoes everything it receives:', `meetpoint node --server ${at} --join-token mpj1... --name bob --echo`),
+      step('Start a second node that connects to the first:', `meetpoint node --server ${at} --join-token mpj1... --name alice --connect bob`)),
     h('p', { class: 'soft' }, `Nodes appear here as soon as they join. Cluster “${store.cluster.name}” is effectively ${store.cluster.effective}${store.cluster.effective === 'PRIVATE' ? ', so it only accepts nodes that connect from loopback or private addresses' : ''}.`)));
 }
 

@@ -65,6 +65,7 @@ const FEATURES: &[Feature] = &[
             ("public-proxy", "MEETPOINT_PUBLIC_PROXY"),
             ("public-ports", "MEETPOINT_PUBLIC_PORTS"),
             ("public-cert", "MEETPOINT_PUBLIC_CERT"),
+            ("public-cert-key", "MEETPOINT_PUBLIC_CERT_KEY"),
             ("public-key", "MEETPOINT_PUBLIC_KEY"),
             ("public-requests-per-source", "MEETPOINT_PUBLIC_REQUESTS_PER_SOURCE"),
         ],

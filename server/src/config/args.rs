@@ -72,7 +72,7 @@ pub struct ServeArgs {
     /// layout as the extracted `meetpoint-VERSION-programs.tar` archive. If it contains no binary
     /// for the server's own platform, the server serves its own executable. Use `off` to disable
     /// downloads.
-    #[arg(long, env = "MEETPOINT_PROGRAMS", value_name = "DIR")]
+    #[arg(long = "binaries", alias = "programs", env = "MEETPOINT_BINARIES", value_name = "DIR")]
     pub programs: Option<PathBuf>,
     /// Listening addresses.
     #[command(flatten)]

@@ -47,9 +47,14 @@ const CONFIG_FLAG: &str = "config";
 /// Flags that print a page and set nothing.
 const HELP_FLAGS: [&str; 2] = ["help", "version"];
 
-/// The variable that earlier releases read for every `--secret-file`. It still applies if the
-/// command's own variable is not set.
+/// The variable that earlier releases read for every `--secret-file`.
 pub const FORMER_SECRET_FILE: &str = "MEETPOINT_SECRET_FILE";
+/// Flags with the former names of their variables, which apply if the current variable is not set.
+const FORMER_VARIABLES: [(&str, &str); 3] = [
+    ("binaries", "MEETPOINT_PROGRAMS"),
+    ("public-cert-key", "MEETPOINT_PUBLIC_KEY"),
+    ("secret-file", FORMER_SECRET_FILE),
+];
 
 /// The command line and the environment of this process.
 #[derive(Debug, Clone)]
@@ -124,9 +129,7 @@ impl Invocation {
         argv: impl IntoIterator<Item = OsString>,
         variable: impl Fn(&OsStr) -> Option<OsString>,
     ) -> Self {
-        let mut names = vec![OsStr::new(FORMER_SECRET_FILE)];
-        variables_of(&command, &mut names);
-        let set = names.into_iter().filter_map(|name| {
+        let set = known_variables(&command).into_iter().filter_map(|name| {
             let value = variable(name)?;
             let clean = if free_text::is_variable(&command, name) { free_text::clean } else { unquoted };
             Some((name.to_owned(), clean(value)))
@@ -141,8 +144,7 @@ impl Invocation {
     /// A warning for each variable of this process that begins with `MEETPOINT_` and that no command knows.
     #[must_use]
     pub fn unknown_variables(&self) -> Vec<String> {
-        let mut known = vec![OsStr::new(FORMER_SECRET_FILE)];
-        variables_of(&self.command, &mut known);
+        let known = known_variables(&self.command);
         std::env::vars_os()
             .filter_map(|(name, value)| unknown::warning(name.to_str()?, &value.to_string_lossy(), &known))
             .collect()
@@ -212,8 +214,8 @@ impl Invocation {
         let mut additions = Vec::new();
         let mut config = given.try_get_one::<PathBuf>(CONFIG_FLAG).ok().flatten().cloned();
         for (arg, long) in flags.iter().copied().filter(|(arg, _)| !is_given(arg)) {
-            let former = (long == "secret-file").then_some(OsStr::new(FORMER_SECRET_FILE));
-            let mut names = arg.get_env().into_iter().chain(former);
+            let former = FORMER_VARIABLES.iter().filter(|(flag, _)| *flag == long);
+            let mut names = arg.get_env().into_iter().chain(former.map(|(_, name)| OsStr::new(name)));
             let Some((name, value)) = names.find_map(|name| self.variables.get_key_value(name)) else {
                 continue;
             };
@@ -226,7 +228,8 @@ impl Invocation {
         for (key, value) in file::read(&path)? {
             // A configuration file can't name another one.
             let flags = || flags.iter().copied().filter(|(_, long)| *long != CONFIG_FLAG);
-            let Some((arg, _)) = flags().find(|(_, long)| *long == key) else {
+            let is_alias = |arg: &Arg| arg.get_all_aliases().is_some_and(|all| all.contains(&key.as_str()));
+            let Some((arg, long)) = flags().find(|(arg, long)| *long == key || is_alias(arg)) else {
                 let nearest = nearest(&key, flags().map(|(_, long)| long)).map(str::to_owned);
                 // The file may have nothing but a secret.
                 let key = if may_be_secret(&key) { HIDDEN.to_owned() } else { key };
@@ -235,7 +238,7 @@ impl Invocation {
             if value.as_str().is_some_and(|text| trim(text).is_empty()) {
                 continue;
             }
-            let addition = file_addition(arg, &path, key, &value)?;
+            let addition = file_addition(arg, &path, long.to_owned(), &value)?;
             if !is_given(arg) && additions.iter().all(|known| known.key != addition.key) {
                 if let Some(Err(reason)) = value.as_str().map(|text| check_path(arg, trim(text))) {
                     let value = shown_path(&addition.shown);
@@ -256,6 +259,12 @@ fn unquoted(value: OsString) -> OsString {
 /// Makes a command expand `~` and ignore the environment.
 fn parser_of(command: Command) -> Command {
     command.mut_args(|arg| paths::expanding(arg.env(Resettable::Reset))).mut_subcommands(parser_of)
+}
+
+fn known_variables(command: &Command) -> Vec<&OsStr> {
+    let mut names = FORMER_VARIABLES.map(|(_, name)| OsStr::new(name)).to_vec();
+    variables_of(command, &mut names);
+    names
 }
 
 fn variables_of<'a>(command: &'a Command, names: &mut Vec<&'a OsStr>) {

@@ -218,7 +218,7 @@ impl ProgramSources {
                     "expected a directory; if this is an archive, extract it first and specify the \
                      resulting directory",
                 );
-                Err(ConfigError::File { flag: "--programs", path, source })
+                Err(ConfigError::File { flag: "--binaries", path, source })
             }
             folder => Ok(Self { folder, own: None, is_off }),
         }

@@ -64,7 +64,7 @@ pub(crate) enum ServiceError {
     ClusterFull,
     #[error(
         "the cluster has reached its maximum number of registered nodes; ask the operator to remove \
-         inactive nodes (`meetpoint nodes --forget-away DAYS`) or raise `max_nodes`"
+         inactive nodes (`meetpoint nodes --remove-offline DAYS`) or raise `max_nodes`"
     )]
     TooManyNodes,
     #[error("the join token {0}")]

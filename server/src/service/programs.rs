@@ -66,7 +66,7 @@ impl Programs {
         if let Some(folder) = sources.folder.as_ref().filter(|folder| !folder.exists()) {
             info!(
                 folder = %folder.display(),
-                "--programs directory does not exist; only the binary for this server's platform is \
+                "--binaries directory does not exist; only the binary for this server's platform is \
                  available for download"
             );
         }

@@ -83,7 +83,7 @@ pub(super) async fn establish_secrets(
                         warn!(
                             "the credential-secret file has changed, and the previous secret remains \
                              valid until its credentials expire; to revoke it now, run `meetpoint \
-                             relay secrets drop {id}`"
+                             relay secrets remove {id}`"
                         );
                     }
                     record_added(tx, now, &Actor::SERVER, "file").await

@@ -1,5 +1,6 @@
 //! Tests for the help output, shell completions and man pages.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use clap::Arg;
@@ -7,7 +8,7 @@ use clap::Arg;
 use crate::cli::scratch::Scratch;
 
 /// Flags that many commands share. They must not be listed among a command's own options.
-const SHARED_FLAGS: [&str; 14] = [
+const SHARED_FLAGS: [&str; 13] = [
     "admin-token-file",
     "as",
     "fingerprint",
@@ -19,14 +20,17 @@ const SHARED_FLAGS: [&str; 14] = [
     "log-level",
     "no-port-mapping",
     "node-addr",
-    "rendezvous",
     "server",
     "viewer-token-file",
 ];
 
 fn help(command: &[&str]) -> String {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_meetpoint")).args(command).arg("--help").output().expect("it runs");
+    help_about(command, "all")
+}
+
+fn help_about(command: &[&str], topic: &str) -> String {
+    let mut binary = Command::new(env!("CARGO_BIN_EXE_meetpoint"));
+    let output = binary.args(command).args(["--help", topic]).output().expect("it runs");
     assert!(output.status.success(), "{command:?}");
     String::from_utf8(output.stdout).expect("UTF-8")
 }
@@ -98,7 +102,7 @@ fn shared_headings_do_not_leak_to_own_options() {
     check(&["issuers", "add"], "log-level", "Logging options");
     check(&["tokens", "create"], "label", "Options");
     check(&["ping"], "count", "Options");
-    check(&["ping"], "rendezvous", "Join options");
+    check(&["ping"], "server", "Join options");
     check(&["node"], "echo", "Options");
     check(&["node"], "node-addr", "Network options");
 }
@@ -118,9 +122,26 @@ fn serve_lists_the_common_flags_first_and_the_add_ons_last() {
 }
 
 #[test]
+fn the_topics_of_serve_cover_every_flag() {
+    let flags = |page: &str| -> BTreeSet<String> {
+        let longs = page.lines().filter_map(|line| line.strip_prefix("      --")?.split([' ', '[']).next());
+        longs.map(str::to_owned).collect()
+    };
+    let common = help_about(&["serve"], "");
+    assert!(common.lines().count() < 200, "{common}");
+
+    let (_, topics) = common.split_once("--help TOPIC`:\n").expect("a list of topics");
+    let topics = topics.lines().filter_map(|line| line.split_whitespace().next());
+    let listed =
+        topics.filter(|topic| *topic != "all").flat_map(|topic| flags(&help_about(&["serve"], topic)));
+
+    assert_eq!(listed.collect::<BTreeSet<_>>(), flags(&help(&["serve"])));
+}
+
+#[test]
 fn secrets_in_the_environment_do_not_show() {
     let output = Command::new(env!("CARGO_BIN_EXE_meetpoint"))
-        .args(["serve", "--help"])
+        .args(["serve", "--help", "all"])
         .env("MEETPOINT_JOIN_TOKEN", "hunter2hunter2hunter2")
         .env("MEETPOINT_ADMIN_TOKEN", "hunter3hunter3hunter3")
         .output()

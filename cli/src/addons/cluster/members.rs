@@ -61,7 +61,7 @@ pub(super) async fn restart(args: &RestartArgs) -> Result<(), Failure> {
     let wanted = json!({
         "max_unavailable": args.max_unavailable,
         "delay_ms": args.delay.map_or(0, millis),
-        "patience_ms": millis(args.patience),
+        "patience_ms": millis(args.timeout),
         "only": args.only,
     });
     let mut steps = Socket::new(&args.at.member)?.post_lines("/restart", &wanted).await?;

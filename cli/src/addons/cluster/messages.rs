@@ -142,7 +142,7 @@ pub(super) async fn state(args: StateArgs) -> Result<(), Failure> {
             let payload = payload(&text)?;
             Socket::new(&member)?.call(Method::PUT, &value(&key), payload).await.map(drop)
         }
-        StateCommand::Delete { key, member } => {
+        StateCommand::Remove { key, member } => {
             Socket::new(&member)?.call(Method::DELETE, &value(&key), "").await.map(drop)
         }
         StateCommand::Watch(args) => {

@@ -90,7 +90,7 @@ fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
     let mut add = |flag: &str, values: &mut dyn Iterator<Item = String>| {
         words.extend(values.map(|value| format!("--{flag}={value}")));
     };
-    add("rendezvous", &mut args.join.rendezvous.iter().cloned());
+    add("server", &mut args.join.rendezvous.iter().cloned());
     add("cluster", &mut right.cluster.iter().cloned());
     // The service has another working directory, which lacks the default file.
     let token_file = Some(&*right.join_token_file).filter(|file| file.is_absolute() || file.exists());

@@ -30,7 +30,7 @@ impl Node {
     ) -> Result<Self, Failure> {
         let url = format!("https://{server_ip}:{}", server.http.port());
         let mut command = own_command(host)?;
-        command.args(["node", "--json", "--rendezvous", &url, "--name", name]).args(flags);
+        command.args(["node", "--json", "--server", &url, "--name", name]).args(flags);
         // Pass the token in the environment, because other users can see command lines.
         command.env("MEETPOINT_JOIN_TOKEN", server.join_token()?);
         let process = Process::spawn(name, &mut command).map_err(Failure::failed)?;

@@ -1,4 +1,4 @@
-//! Implements `meetpoint tokens rotate-admin`, `rotate-viewer` and `drop-replaced`, which rotate
+//! Implements `meetpoint tokens rotate-admin`, `rotate-viewer` and `revoke-replaced`, which rotate
 //! the admin and viewer tokens.
 
 use std::io::{self, Write};

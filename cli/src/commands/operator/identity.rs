@@ -80,7 +80,7 @@ pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
             let locked = LockOut::new(&server, &cluster).await?.run(&id).await?;
             show(&server, &locked.json(&id), || locked.text(&id))?;
         }
-        RevocationsCommand::Lift { at: ClusterArgs { server, cluster }, id } => {
+        RevocationsCommand::Remove { at: ClusterArgs { server, cluster }, id } => {
             let client = Client::new(&server, Access::Change)?;
             let list: Vec<Revocation> =
                 parse(&client.list(&path(&cluster, "revocations"), PAGE_SIZE).await?)?;

@@ -30,14 +30,14 @@ pub(crate) async fn leases(args: LeasesArgs) -> Result<(), Failure> {
     let ClusterArgs { server, cluster } = args.at;
     let path = format!("/v1/clusters/{}/leases", segment(&cluster));
     match args.command {
-        Some(LeasesCommand::Break { name }) => {
+        Some(LeasesCommand::Remove { name }) => {
             let path = format!("{path}/{}", segment(&name));
             Client::new(&server, Access::Change)?.delete(&path).await?;
             show(&server, &json!({ "name": name, "broken": true }), || {
                 format!("forcibly released lease {name}")
             })
         }
-        None => {
+        Some(LeasesCommand::List) | None => {
             let list = Client::new(&server, Access::Read)?.list(&path, PAGE_SIZE).await?;
             show_answer(&server, &list, table)
         }

@@ -14,7 +14,7 @@ use super::answer::parse;
 use super::client::{Access, Client};
 use super::node::{Node, named};
 use super::{PAGE_SIZE, cluster_path, or_dash, show, show_answer};
-use crate::args::{AttributeArgs, ClusterArgs, NodesCommand};
+use crate::args::{AttributeArgs, ClusterArgs, MachineCommand};
 use crate::exit::Failure;
 use crate::output::table::Table;
 
@@ -33,19 +33,19 @@ pub(super) struct PendingMachine {
     since_unix_ms: i64,
 }
 
-pub(super) async fn run(command: NodesCommand) -> Result<(), Failure> {
+pub(super) async fn run(command: MachineCommand) -> Result<(), Failure> {
     match command {
-        NodesCommand::Pending { at } => {
+        MachineCommand::Pending { at } => {
             let list =
                 Client::new(&at.server, Access::Read)?.list(&cluster_path(&at, "pending"), PAGE_SIZE).await?;
             show_answer(&at.server, &list, pending_table)
         }
-        NodesCommand::Approve { at, machine } => decide(&at, &machine, "approve", "approved").await,
-        NodesCommand::Deny { at, machine } => decide(&at, &machine, "deny", "denied").await,
-        NodesCommand::Replace { at, node } => removal::replace(&at, &node).await,
-        NodesCommand::Delete { at, node } => removal::delete(&at, &node).await,
-        NodesCommand::Set { at, node, attributes, clear } => set(&at, &node, &attributes, clear).await,
-        NodesCommand::Rename { at, node, name } => rename(&at, &node, &name).await,
+        MachineCommand::Approve { at, machine } => decide(&at, &machine, "approve", "approved").await,
+        MachineCommand::Deny { at, machine } => decide(&at, &machine, "deny", "denied").await,
+        MachineCommand::Replace { at, node } => removal::replace(&at, &node).await,
+        MachineCommand::Remove { at, node } => removal::delete(&at, &node).await,
+        MachineCommand::Set { at, node, attributes, clear } => set(&at, &node, &attributes, clear).await,
+        MachineCommand::Rename { at, node, name } => rename(&at, &node, &name).await,
     }
 }
 

@@ -15,7 +15,7 @@ use super::client::{Access, Client};
 use super::machines::{self, PendingMachine};
 use super::node::{Node, Refusal, RemovedNodes, index_of};
 use super::{PAGE_SIZE, or_dash, show_answer};
-use crate::args::{ClusterArgs, NodesArgs};
+use crate::args::{ClusterArgs, NodesArgs, NodesCommand};
 use crate::exit::Failure;
 use crate::output;
 use crate::output::table::Table;
@@ -35,12 +35,14 @@ struct NodeDetails {
 
 /// `meetpoint nodes`.
 pub(crate) async fn nodes(args: NodesArgs) -> Result<(), Failure> {
-    if let Some(command) = args.command {
-        return machines::run(command).await;
-    }
-    let ClusterArgs { server, cluster } = args.at;
+    let (ClusterArgs { server, cluster }, owner) = match args.command {
+        Some(NodesCommand::Machine(command)) => return machines::run(command).await,
+        Some(NodesCommand::List { at, owner }) => (at, owner),
+        None => (args.at, args.owner),
+    };
+
     let path = format!("/v1/clusters/{}", segment(&cluster));
-    if let Some(days) = args.forget_away {
+    if let Some(days) = args.remove_offline {
         let path = format!("{path}/nodes?away_days={days}");
         let answer = Client::new(&server, Access::Change)?.call(Method::DELETE, &path, None).await?;
         return show_answer(&server, &answer, |RemovedNodes { removed }| {
@@ -48,7 +50,7 @@ pub(crate) async fn nodes(args: NodesArgs) -> Result<(), Failure> {
         });
     }
     let client = Client::new(&server, Access::Read)?;
-    if let Some(owner) = &args.owner {
+    if let Some(owner) = &owner {
         let list = client.list(&format!("{path}/nodes?owner={}", segment(owner)), PAGE_SIZE).await?;
         return show_answer(&server, &list, |nodes: Vec<Node>| node_text(&nodes));
     }

@@ -91,7 +91,7 @@ pub(crate) async fn relay(args: RelayArgs, settings: &[Setting]) -> Result<(), F
         RelayCommand::Usage { server, period, user } => limits::usage(&server, period, user).await,
         RelayCommand::Quotas(command) => limits::quotas(command).await,
         RelayCommand::Revoke { server, user } => limits::revoke(&server, &user).await,
-        RelayCommand::Kill { server, id } => sessions(SessionsCommand::End { server, id }).await,
+        RelayCommand::Kill { server, id } => sessions(SessionsCommand::Remove { server, id }).await,
     }
 }
 
@@ -131,7 +131,7 @@ async fn secrets(command: SecretsCommand, settings: &[Setting]) -> Result<(), Fa
             let added = new_secret::add(&client, SECRETS, body, secret_file.as_deref(), settings).await?;
             show_answer(&server, &added, |added: CreatedSecret| added.value)?;
         }
-        SecretsCommand::Drop { server, id } => {
+        SecretsCommand::Remove { server, id } => {
             Client::new(&server, Access::Change)?.delete(&format!("{SECRETS}/{}", segment(&id))).await?;
             show(&server, &json!({ "id": id, "dropped": true }), || format!("removed secret {id}"))?;
         }
@@ -150,7 +150,7 @@ async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
             warn_about_missing("allocations", missing);
             show_answer(&server, &list, session_table)?;
         }
-        SessionsCommand::End { server, id } => {
+        SessionsCommand::Remove { server, id } => {
             Client::new(&server, Access::Change)?.delete(&format!("{SESSIONS}/{}", segment(&id))).await?;
             show(&server, &json!({ "id": id, "ended": true }), || format!("closed allocation {id}"))?;
         }

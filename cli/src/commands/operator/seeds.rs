@@ -89,13 +89,13 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
             changed(&change, "registered", &answer)?;
         }
         SeedsCommand::Invite { at, placement, seed } => invite(&at, seed, placement).await?,
-        SeedsCommand::Drain { at, wait, patience, name } => drain::begin(&at, &name, wait, patience).await?,
+        SeedsCommand::Drain { at, wait, timeout, name } => drain::begin(&at, &name, wait, timeout).await?,
         SeedsCommand::Undrain { at, name } => drain::end(&at, &name).await?,
         SeedsCommand::Approve { change, name } => {
             let answer = send(&change, Method::PATCH, &name, Some(&json!({ "approved": true }))).await?;
             changed(&change, "approved", &answer)?;
         }
-        SeedsCommand::Delete { change, name } => {
+        SeedsCommand::Remove { change, name } => {
             let answer = send(&change, Method::DELETE, &name, None).await?;
             changed(&change, "deleted", &answer)?;
         }

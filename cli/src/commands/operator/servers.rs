@@ -52,14 +52,14 @@ pub(crate) async fn servers(args: ServersArgs) -> Result<(), Failure> {
             client.delete(&format!("/v1/servers/{}", segment(&name))).await?;
             if args.server.json { Ok(()) } else { output::print(format_args!("removed server {name}")) }
         }
-        Some(ServersCommand::Restart { delay, patience }) => {
-            restart(&args.server, delay.unwrap_or_default(), patience).await
+        Some(ServersCommand::Restart { delay, timeout }) => {
+            restart(&args.server, delay.unwrap_or_default(), timeout).await
         }
         #[cfg(feature = "replication")]
         Some(ServersCommand::Recover { data, yes }) => recover::run(&data, yes).await,
         #[cfg(not(feature = "replication"))]
         Some(ServersCommand::Recover { .. }) => Err(Failure::missing_feature("replication")),
-        None => {
+        Some(ServersCommand::List) | None => {
             let list = Client::new(&args.server, Access::Read)?.items("/v1/servers").await?;
             show_answer(&args.server, &list, table)
         }
@@ -67,7 +67,7 @@ pub(crate) async fn servers(args: ServersArgs) -> Result<(), Failure> {
 }
 
 /// Restarts the servers in turn, the leader last.
-async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Result<(), Failure> {
+async fn restart(server: &ServerArgs, delay: Duration, timeout: Duration) -> Result<(), Failure> {
     let client = Client::new(server, Access::Change)?;
     let mut servers = list(&client).await?;
     if servers.is_empty() {
@@ -85,7 +85,7 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
     }
     for before in servers {
         let name = &before.name;
-        wait_for_others(&client, name, patience).await?;
+        wait_for_others(&client, name, timeout).await?;
 
         let begun = Instant::now();
         match client.post(&format!("/v1/servers/{}/restart", segment(name)), &Value::Null).await {
@@ -94,9 +94,9 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
             _ => {}
         }
         while !is_back(&client, &before).await {
-            if begun.elapsed() > patience {
+            if begun.elapsed() > timeout {
                 return Err(Failure::failed(format!(
-                    "rolling restart aborted: server {name} did not come back within {patience:?}; \
+                    "rolling restart aborted: server {name} did not come back within {timeout:?}; \
                      check its log and make sure its service manager is configured to restart it"
                 )));
             }
@@ -111,7 +111,7 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
 }
 
 /// Waits until all voting servers except `next` have caught up, so that they can do without it.
-async fn wait_for_others(client: &Client, next: &str, patience: Duration) -> Result<(), Failure> {
+async fn wait_for_others(client: &Client, next: &str, timeout: Duration) -> Result<(), Failure> {
     let is_needed = |server: &Server| server.name != next && server.role != "edge";
     let begun = Instant::now();
     loop {
@@ -122,9 +122,9 @@ async fn wait_for_others(client: &Client, next: &str, patience: Duration) -> Res
             },
             Err(failure) => failure.message().to_owned(),
         };
-        if begun.elapsed() > patience {
+        if begun.elapsed() > timeout {
             return Err(Failure::failed(format!(
-                "timed out after {patience:?} waiting to restart {next}: {obstacle}"
+                "timed out after {timeout:?} waiting to restart {next}: {obstacle}"
             )));
         }
         sleep(POLL_INTERVAL).await;

@@ -79,7 +79,7 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
             let file = server.viewer_token_file.clone();
             api_tokens::rotate(&server, ApiRole::Viewer, &overlap, file.as_deref()).await?;
         }
-        TokensCommand::DropReplaced { server, role } => api_tokens::drop_replaced(&server, role).await?,
+        TokensCommand::RevokeReplaced { server, role } => api_tokens::drop_replaced(&server, role).await?,
     }
     Ok(())
 }

@@ -34,7 +34,7 @@ const COMPATIBLE: [&str; 12] = [
     "max-nodes",
     "metrics",
     "open-join",
-    "programs",
+    "binaries",
     "stun",
     "stun-alt-port",
     "stun-threads",
@@ -111,7 +111,7 @@ In a project with the meetpoint package, save this as hello.mjs. Then run
   for await (const {{ from, data }} of chat) console.log(from.name, data);
 
 To add a node that echoes streams, but does not use channels:
-  meetpoint node --rendezvous {quoted_url} --name bob --room lobby --echo
+  meetpoint node --server {quoted_url} --name bob --room lobby --echo
 
 To run an operator command:
   meetpoint rooms list --admin-token-file {admin_token}

@@ -131,9 +131,7 @@ fn docs_url(info: &Info) -> String {
 fn join_step(info: &Info) -> Option<String> {
     let token = shell::word(info.join_token.as_ref()?.reveal());
     let url = shell::word(&info.url);
-    Some(format!(
-        "\nTo join a node, run:\n  meetpoint node --rendezvous {url} --name NAME --join-token {token}"
-    ))
+    Some(format!("\nTo join a node, run:\n  meetpoint node --server {url} --name NAME --join-token {token}"))
 }
 
 /// `meetpoint invite`, with the flags that it needs for this server.

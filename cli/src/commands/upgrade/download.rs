@@ -52,7 +52,7 @@ impl Source {
         let told = |done| progress.tell("downloading", done, program.bytes);
         let content = self.get(&path(&program.file), program.bytes.min(MAX_PROGRAM_BYTES), told).await?;
         let content = content.ok_or_else(|| {
-            self.failure(format_args!("{} is missing from the server's --programs directory", program.file))
+            self.failure(format_args!("{} is missing from the server's --binaries directory", program.file))
         })?;
         if HEXLOWER.encode(&Sha256::digest(&content)) != program.sha256 {
             return Err(

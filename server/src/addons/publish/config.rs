@@ -55,7 +55,13 @@ pub struct PublicArgs {
     #[arg(long, env = "MEETPOINT_PUBLIC_CERT", value_name = "FILE", requires = "public_key")]
     pub public_cert: Option<PathBuf>,
     /// PEM private key for --public-cert.
-    #[arg(long, env = "MEETPOINT_PUBLIC_KEY", value_name = "FILE", requires = "public_cert")]
+    #[arg(
+        long = "public-cert-key",
+        alias = "public-key",
+        env = "MEETPOINT_PUBLIC_CERT_KEY",
+        value_name = "FILE",
+        requires = "public_cert"
+    )]
     pub public_key: Option<PathBuf>,
     /// Maximum concurrent requests and connections per visitor IP address.
     #[arg(long, env = "MEETPOINT_PUBLIC_REQUESTS_PER_SOURCE", value_name = "N", default_value = "256", value_parser = count)]

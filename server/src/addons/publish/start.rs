@@ -32,7 +32,7 @@ impl IngressSockets {
 
         let sockets = bound.cloned().map_or_else(|| PublicSockets::bind(config.public.as_ref()), Ok)?;
         let files = config.public.as_ref().and_then(|public| public.certificate.as_ref());
-        let given = files.map(|files| Identity::load_for(["--public-cert", "--public-key"], files));
+        let given = files.map(|files| Identity::load_for(["--public-cert", "--public-cert-key"], files));
         Ok(Self { sockets, given: given.transpose()?.map(Arc::new) })
     }
 

@@ -173,7 +173,7 @@ fn by_status(status: StatusCode) -> ProblemCode {
 /// The answer to `POST /join`, by which other clustered programs take a new member.
 const NO_JOIN_ROUTE: &str = "there is no join endpoint; to add a server, run `meetpoint serve --join \
      HOST:PORT`; to add a member, run `meetpoint cluster start --seed NAME@HOST:PORT`; to add a node, run \
-     `meetpoint node --rendezvous URL`";
+     `meetpoint node --server URL`";
 
 /// Turns the refusals of libraries (an unknown path, a wrong method, a body over the limit, a
 /// timeout) into problem details. Their headers stay: Allow is one of them.

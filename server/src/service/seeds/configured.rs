@@ -113,7 +113,7 @@ fn keep(cluster: &ClusterName, seeds: &mut Seeds, relay: bool) {
             seed = %seed.addr,
             relay = seed.relay,
             "keeping a seed of an earlier start, because neither --public nor --seed is set; to remove \
-             it, run `meetpoint seeds delete {}`",
+             it, run `meetpoint seeds remove {}`",
             seed.addr.name
         );
     }

@@ -33,7 +33,7 @@ Most servers need only the following `meetpoint serve` flags. For complete examp
 ";
 
 /// The `serve` flags that most operators set, and the purpose of each.
-const COMMON_FLAGS: [(&str, &str); 7] = [
+const COMMON_FLAGS: [(&str, &str); 8] = [
     (
         "public",
         "Set the server's public hostname or IP address. This makes the cluster public, with STUN and \
@@ -48,6 +48,7 @@ const COMMON_FLAGS: [(&str, &str); 7] = [
         "Change the listen address for the control channel, REST API and dashboard (port 8080 by default).",
     ),
     ("data", "Change where the registry, keys and tokens are stored (`./meetpoint-data` by default)."),
+    ("acme", "Obtain and renew a publicly trusted certificate automatically."),
     (
         "tls-cert",
         "Use your own certificate, together with `--tls-key`. Browsers require a publicly trusted \

@@ -36,7 +36,7 @@ pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failu
     }
     let url = near(client).await.ok_or_else(|| {
         Failure::usage(
-            "failed to find a server address that other machines can reach; specify one with --url \
+            "failed to find a server address that other machines can reach; specify one with --join-url \
              https://HOST:PORT and make sure the server is listening there (see `meetpoint serve \
              --http`)",
         )
@@ -44,7 +44,7 @@ pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failu
     if CONTAINER_MARKS.iter().any(|file| Path::new(file).exists()) {
         output::warn(format_args!(
             "running in a container; if other machines cannot reach {url}, specify the address \
-             of the container host with --url https://HOST:PORT"
+             of the container host with --join-url https://HOST:PORT"
         ));
     }
     Ok(url)

@@ -1,4 +1,4 @@
-//! Implements `meetpoint nodes replace` and `meetpoint nodes delete`.
+//! Implements `meetpoint nodes replace` and `meetpoint nodes remove`.
 
 use meetpoint_io::date;
 use meetpoint_io::http::Method;
@@ -53,7 +53,7 @@ pub(super) async fn replace(at: &ClusterArgs, word: &str) -> Result<(), Failure>
     })
 }
 
-/// `meetpoint nodes delete`.
+/// `meetpoint nodes remove`.
 pub(super) async fn delete(at: &ClusterArgs, word: &str) -> Result<(), Failure> {
     let client = Client::new(&at.server, Access::Change)?;
     let nodes_path = cluster_path(at, "nodes");

@@ -24,7 +24,7 @@ pub(super) async fn begin(
     ClusterArgs { server, cluster }: &ClusterArgs,
     name: &str,
     wait: bool,
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
 ) -> Result<(), Failure> {
     let client = Client::new(server, Access::Change)?;
     let path = path(cluster, name);
@@ -35,7 +35,7 @@ pub(super) async fn begin(
     if let Some(count @ 1..) = parse::<Seed>(&answer)?.allocations {
         output::warn(format_args!("waiting for seed {name} to drain (active allocations: {count})"));
     }
-    let answer = wait_until_empty(&client, &path, name, patience).await?;
+    let answer = wait_until_empty(&client, &path, name, timeout).await?;
     show_answer(server, &answer, |seed: Seed| format!("seed {} is drained", seed.name))
 }
 
@@ -49,7 +49,7 @@ async fn wait_until_empty(
     client: &Client,
     path: &str,
     name: &str,
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
 ) -> Result<Value, Failure> {
     let begun = Instant::now();
     let mut last_known = begun;
@@ -81,7 +81,7 @@ async fn wait_until_empty(
         }
         if allocations != Some(0) {
             last_busy = Instant::now();
-            if patience.is_some_and(|patience| begun.elapsed() > patience) {
+            if timeout.is_some_and(|timeout| begun.elapsed() > timeout) {
                 return Err(Failure::failed(format!(
                     "timed out waiting for seed {name}, which is still draining; run `meetpoint relay \
                      sessions` to list its remaining clients"

@@ -115,7 +115,7 @@
     }
 
     $line = $programs -split '\r?\n' | Where-Object { $_.StartsWith("$system ") }
-    if (-not $line) { throw "the server has no binary for ${system}; ask its operator to provide one with --programs" }
+    if (-not $line) { throw "the server has no binary for ${system}; ask its operator to provide one with --binaries" }
     $null, $file, $hash = $line -split ' '
 
     $folders = if ($env:MEETPOINT_INSTALL_DIR) { $env:MEETPOINT_INSTALL_DIR } else {

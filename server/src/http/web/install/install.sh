@@ -41,9 +41,9 @@
 
     # Sets $file and $hash.
     find_program() {
-        [ -n "$programs" ] || fail "this server has no binaries to download; ask its operator to provide them with --programs"
+        [ -n "$programs" ] || fail "this server has no binaries to download; ask its operator to provide them with --binaries"
         line=$(printf '%s\n' "$programs" | grep "^$system ") ||
-            fail "the server has no binary for $system; available platforms: $(printf '%s' "$programs" | cut -d' ' -f1 | tr '\n' ' ')(see --programs)"
+            fail "the server has no binary for $system; available platforms: $(printf '%s' "$programs" | cut -d' ' -f1 | tr '\n' ' ')(see --binaries)"
         hash=${line##* }
         file=${line#* }
         file=${file% *}
@@ -100,7 +100,7 @@
         [ "$download" = "$new" ] || gzip -dc <"$download" >"$new" || fail "failed to decompress the binary in $folder; nothing was installed"
         chmod 755 "$new"
         version=$("$new" --version) ||
-            fail "failed to run the downloaded binary; $folder may be mounted noexec, or the server may need to provide static binaries (--programs)"
+            fail "failed to run the downloaded binary; $folder may be mounted noexec, or the server may need to provide static binaries (--binaries)"
         # A rename, because the former program may be running.
         mv -f "$new" "$folder/meetpoint"
         say "installed $version to $folder"
