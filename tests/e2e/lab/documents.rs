@@ -260,7 +260,7 @@ fn the_readme_runs() {
 #[test]
 fn the_readme_quotes_its_program_and_the_lines_of_the_compose_file() {
     let readme = source("README.md");
-    let example = source("sdk/examples/hello.rs");
+    let example = source("sdk/examples/upgrade.rs");
     let (_, program) = example.split_once("\n\n").expect("a comment and a program");
     assert!(readme.contains(program), "the README has another program");
 

@@ -74,6 +74,16 @@ fn check(lab: &mut Lab, server: &Host, probe_result: &str) {
     };
     wait_for_seed(probe_result);
 
+    poll(STEP_TIMEOUT, POLL_INTERVAL, || {
+        let printed = run("cat said-*");
+        let is_upgraded = printed.contains("the cluster is now PUBLIC")
+            && (probe_result != "up"
+                || ["public", "hole punching"]
+                    .iter()
+                    .any(|kind| printed.contains(&format!("reachability: {kind}"))));
+        is_upgraded.then_some(()).ok_or(printed)
+    });
+
     let url = format!("https://{public}:8080");
     let token = run("cat meetpoint-data/join-token");
     let mut start = |kind, name: &str, flags: &[&str]| {
