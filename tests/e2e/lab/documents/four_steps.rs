@@ -77,10 +77,7 @@ fn check(lab: &mut Lab, server: &Host, probe_result: &str) {
     poll(STEP_TIMEOUT, POLL_INTERVAL, || {
         let printed = run("cat said-*");
         let is_upgraded = printed.contains("the cluster is now PUBLIC")
-            && (probe_result != "up"
-                || ["public", "hole punching"]
-                    .iter()
-                    .any(|kind| printed.contains(&format!("reachability: {kind}"))));
+            && (probe_result != "up" || printed.contains("reachability: hole punching"));
         is_upgraded.then_some(()).ok_or(printed)
     });
 
