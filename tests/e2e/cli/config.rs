@@ -81,13 +81,13 @@ const SERVE: &[Row] = &[
     ("--notify-webhook", "nowhere", "https://"),
     ("--notify-webhook-secret", "hunter2", "24 to 64 base64-encoded bytes"),
     ("--open-join", "maybe", SWITCH),
-    ("--programs", "/dev/null", "expected a directory"),
+    ("--binaries", "/dev/null", "expected a directory"),
     ("--public", "https://example.org", "a host name, an IP address or `auto`"),
     ("--public-cert", "/nonexistent/cert", "No such file"),
     ("--public-domain", "https://example.org", "without a scheme"),
     ("--public-http", "80", "IP:PORT"),
     ("--public-https", "443", "expected IP:PORT"),
-    ("--public-key", "/nonexistent/key", "No such file"),
+    ("--public-cert-key", "/nonexistent/key", "No such file"),
     ("--public-ports", "1000-2000", "at most 256 ports"),
     ("--public-proxy", "nginx", "proxy-protocol"),
     ("--public-requests-per-source", "0", NUMBER),
@@ -174,7 +174,7 @@ const NODE: &[Row] = &[
     ("--port", "70000", "65535"),
     ("--port-lease", "1s", "between 4s and 24h"),
     ("--rack", "a b", "letters, digits"),
-    ("--rendezvous", "ftp://x", "http"),
+    ("--server", "ftp://x", "http"),
     ("--retry-base", "40s", "must not be greater than --retry-max"),
     ("--retry-max", "never", DURATION),
     ("--seed", "192.168.1.10:4369", "NAME@HOST:PORT"),
@@ -198,8 +198,11 @@ const COMPANIONS: &[(&str, &[&str])] = &[
     ("--notify-smtp-password", &[PLAIN_SMTP, "--notify-email=a@localhost", "--notify-smtp-user=a"]),
     ("--notify-smtp-user", &[PLAIN_SMTP, "--notify-email=a@localhost", "--notify-smtp-password=a"]),
     ("--notify-webhook-secret", &["--notify-webhook=http://localhost"]),
-    ("--public-cert", &["--public-key=/nonexistent/key", "--public-https=127.0.0.1:0", "--public-http=off"]),
-    ("--public-key", &["--public-cert=/dev/null", "--public-https=127.0.0.1:0", "--public-http=off"]),
+    (
+        "--public-cert",
+        &["--public-cert-key=/nonexistent/key", "--public-https=127.0.0.1:0", "--public-http=off"],
+    ),
+    ("--public-cert-key", &["--public-cert=/dev/null", "--public-https=127.0.0.1:0", "--public-http=off"]),
     ("--register-with", &["--seed-token=mpj1"]),
     ("--secret-file", &["--raft-addr=127.0.0.1:0"]),
     ("--seed-token", &["--register-with=home.example:8080"]),
@@ -240,7 +243,7 @@ fn base(command: &str, flag: &str) -> Vec<String> {
         "serve" => {
             &["--http=127.0.0.1:0", "--stun=127.0.0.1:0", "--stun-alt-port=0", "--data=/nonexistent/data"]
         }
-        _ => &["--name=a", "--rendezvous=http://127.0.0.1:1", "--give-up-after=1s"],
+        _ => &["--name=a", "--server=http://127.0.0.1:1", "--give-up-after=1s"],
     };
     let others = all.iter().filter(|given| given.split('=').next() != Some(flag));
     let companions = COMPANIONS.iter().filter(|(of, _)| *of == flag).flat_map(|(_, companions)| *companions);

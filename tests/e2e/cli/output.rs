@@ -272,7 +272,7 @@ fn the_summary_comes_last_on_a_terminal() {
         let http = printed[0].strip_prefix("listening http ").unwrap_or_else(|| panic!("{printed:?}"));
         let token = read_to_string(data.join("join-token")).expect("a join token");
         let join =
-            format!("meetpoint node --rendezvous https://{http} --name NAME --join-token {}", token.trim());
+            format!("meetpoint node --server https://{http} --name NAME --join-token {}", token.trim());
         assert_eq!(printed.last(), Some(&join), "{printed:?}");
         if format == "json" {
             assert!(!printed.iter().any(|line| line.contains(&fingerprint[48..])), "{printed:?}");

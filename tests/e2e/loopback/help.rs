@@ -53,5 +53,5 @@ fn the_short_help_of_serve_fits_a_screen_and_the_long_one_has_the_rest() {
     let short = output(&["serve", "-h"]);
     assert!(short.lines().count() < 24 && short.lines().all(|line| line.len() <= 80), "{short}");
     assert!(section(&short, "Common options")[0].starts_with("  --public <"), "{short}");
-    assert!(output(&["serve", "--help"]).contains("--relay-ports"));
+    assert!(output(&["serve", "--help", "relay"]).contains("--relay-ports"));
 }

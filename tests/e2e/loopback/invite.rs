@@ -301,6 +301,6 @@ fn invite_refuses_a_loopback_server_address() {
     let cluster = Cluster::start();
     let output = cluster.operator(&["invite"]).output().expect("it runs");
     let why = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(2) && why.contains("--url https://HOST:PORT"), "{why}");
+    assert!(output.status.code() == Some(2) && why.contains("--join-url https://HOST:PORT"), "{why}");
     assert!(cluster.tokens().iter().all(|token| token["label"] != "invitation"));
 }

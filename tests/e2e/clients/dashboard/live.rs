@@ -187,7 +187,7 @@ fn an_empty_cluster_says_what_to_do_next() {
     page.go(&format!("http://{}/", server.http));
     sign_in(&mut page, &token(&server, "admin-token"));
     page.until(
-        "document.querySelector('main').innerText.includes('meetpoint node --rendezvous https://127.0.0.1')",
+        "document.querySelector('main').innerText.includes('meetpoint node --server https://127.0.0.1')",
     );
     check_access(&mut page, "an empty cluster");
     assert_eq!(page.complaints, [""; 0], "the console");
