@@ -19,6 +19,7 @@ use meetpoint_proto::{ClusterSecret, SeedAddr};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::cluster::{Cluster, Setup};
+use crate::core::RECONNECT_DELAYS;
 use crate::driver::NewFounder;
 use crate::error::StartError;
 use crate::secrets::{Secrets, parse_secrets};
@@ -81,7 +82,9 @@ impl Builder {
             seeds: Vec::new(),
             has_sources: false,
             network: Network::default(),
-            node: meetpoint::Builder::default().detours(DETOUR_AFTER),
+            node: meetpoint::Builder::default()
+                .detours(DETOUR_AFTER)
+                .backoff(RECONNECT_DELAYS.0, RECONNECT_DELAYS.1),
             config: None,
             new_founder: None,
             keeps_sessions: true,
@@ -161,7 +164,8 @@ impl Builder {
         self
     }
 
-    /// First and longest delay between attempts to reach a seed: 1 s and 30 s if not set. Each is varied at random.
+    /// First and longest delay between attempts to reach a seed: 1 s and 3 s if not set. Each is
+    /// varied at random. A restarted founder only waits five seconds for its members.
     pub fn reconnect(mut self, first: Duration, longest: Duration) -> Self {
         self.node = self.node.backoff(first, longest);
         self
@@ -204,6 +208,9 @@ impl Builder {
         let secrets = parse_secrets(&self.secrets.0)?;
         let ip = self.ip()?;
         let (known, handlers) = (secrets.clone(), std::mem::take(&mut self.handlers));
+        #[cfg(feature = "seed")]
+        let listed = self.listed_seeds(&seeds);
+
         let cluster = match seeds.first() {
             None if !self.has_sources => self.start_without_seed(ip, secrets).await,
             Some(first) if is_same_name(first.name.as_str(), &self.name) => {
@@ -211,13 +218,18 @@ impl Builder {
             }
             _ => self.join(ip, &seeds, &secrets).await,
         }?;
+
+        #[cfg(feature = "seed")]
+        cluster.watch_for_founders(listed);
         cluster.remember(&known);
         if let Err(error) = handlers.register(&cluster).await {
             cluster.stop().await;
             return Err(error.into());
         }
         cluster.state().keep_first_changes();
-        if timeout(JOIN_TIMEOUT, cluster.joined()).await.is_err() {
+        if timeout(JOIN_TIMEOUT, cluster.core().contacted()).await.is_ok() {
+            cluster.core().catch_up().await;
+        } else {
             tracing::warn!("no other member has responded yet; retrying (check that the network allows UDP)");
         }
         Ok(cluster)

@@ -174,12 +174,14 @@ impl Cluster {
         Ok(Self(Arc::new(member)))
     }
 
-    /// Keeps checking whether one of these seeds is a founder too.
+    /// Keeps checking whether these seeds and this member include two founders.
     #[cfg(feature = "seed")]
     pub(crate) fn watch_for_founders(&self, listed: crate::founders::ListedSeeds) {
-        if let Some(server) = &self.0.server {
-            let watching = listed.watch(server.fingerprint.clone(), Arc::downgrade(&self.0.health));
-            self.0.core.tasks.spawn("founders", watching);
+        let founder = self.0.server.as_ref().filter(|server| server.is_founder);
+        let own = founder.map(|server| server.fingerprint.clone());
+
+        if listed.seeds.len() + usize::from(own.is_some()) > 1 {
+            self.0.core.tasks.spawn("founders", listed.watch(own, Arc::downgrade(&self.0.health)));
         }
     }
 

@@ -30,6 +30,9 @@ const MAX_EVENTS: usize = 1_024;
 const MAX_COMMANDS: usize = 16;
 /// How long a founder that has started again waits for its members.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The first and the longest delay between attempts to reach a seed. The longest must be well below
+/// [`RETURN_TIMEOUT`], or a restarted founder would continue without its members.
+pub(crate) const RECONNECT_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
 /// Timeout for the remaining contacts and the quorum rule, counted from the first member's answer.
 const CONTACTS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between two checks whether another member has answered.
@@ -166,8 +169,18 @@ impl Core {
     }
 
     /// Waits until another member has told this one who is in the cluster, or until it is clear that there is none.
-    pub(crate) async fn joined(&self) {
+    pub(crate) async fn contacted(&self) {
         self.wait_until(Membership::has_joined).await;
+    }
+
+    /// Waits until this member knows the other members, the quorum rule and the shared state.
+    pub(crate) async fn joined(&self) {
+        self.contacted().await;
+        self.catch_up().await;
+    }
+
+    /// Waits for the remaining members, the quorum rule and the shared state.
+    pub(crate) async fn catch_up(&self) {
         // The wait is bounded, because a contact that does not answer may not be a member.
         let knows_all = |machine: &Membership| machine.knows_contacts() && machine.quorum_record().is_some();
         let _ = timeout(CONTACTS_TIMEOUT, self.wait_until(knows_all)).await;

@@ -1,4 +1,4 @@
-//! Detects that another seed has founded a cluster too.
+//! Detects that two seeds have each founded a cluster.
 //!
 //! The responses are not authenticated. They only cause a warning, or an attempt to join, in which
 //! the other seed has to prove the secret.
@@ -20,12 +20,18 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 const CHECK_INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
-/// The seeds in a founder's list, including its own entry, which may belong to another machine.
+/// The seeds in a member's list, including its own entry, which may belong to another machine.
 #[derive(Debug, Clone)]
 pub(crate) struct ListedSeeds {
     pub(crate) seeds: Vec<SeedAddr>,
     /// Whether public addresses must not be contacted.
     pub(crate) is_private: bool,
+}
+
+/// A seed that has founded a cluster.
+pub(crate) struct Home {
+    pub(crate) seed: SeedAddr,
+    fingerprint: String,
 }
 
 /// The relevant parts of a response to `GET /v1/status`.
@@ -42,26 +48,36 @@ struct ClusterStatus {
 }
 
 impl ListedSeeds {
-    /// Returns a seed that is the home of a cluster, except for the one with the fingerprint `own`.
-    pub(crate) async fn find_founder(&self, own: Option<&str>) -> Option<&SeedAddr> {
+    /// Returns the seeds that are the home of a cluster, in the order of the list.
+    pub(crate) async fn homes(&self) -> Vec<Home> {
         let statuses =
             join_all(self.seeds.iter().map(|seed| timeout(RESPONSE_TIMEOUT, self.status(seed)))).await;
 
-        self.seeds.iter().zip(statuses).find_map(|(seed, status)| {
-            let status = status.ok()??;
-            let is_home = status.clusters.iter().any(|cluster| cluster.name == "default" && !cluster.foreign);
-            (is_home && Some(status.fingerprint.as_str()) != own).then_some(seed)
-        })
+        let homes = self.seeds.iter().zip(statuses).filter_map(|(seed, status)| {
+            let Status { fingerprint, clusters } = status.ok()??;
+            let is_home = clusters.iter().any(|cluster| cluster.name == "default" && !cluster.foreign);
+            is_home.then(|| Home { seed: seed.clone(), fingerprint })
+        });
+        homes.collect()
     }
 
-    /// Reports a second founder in the member's health, until that member is dropped.
-    pub(crate) async fn watch(self, own: String, health: Weak<Health>) {
+    /// Returns a founder other than the one with the fingerprint `own`, or than the first in the list.
+    async fn second_founder(&self, own: Option<&str>) -> Option<String> {
+        let homes = self.homes().await;
+        let first = own.or_else(|| homes.first().map(|home| home.fingerprint.as_str()))?;
+
+        homes.iter().find(|home| home.fingerprint != first).map(|home| home.seed.to_string())
+    }
+
+    /// Reports a second founder in the member's health, until that member is dropped. `own` is the
+    /// member's fingerprint if it is a founder itself.
+    pub(crate) async fn watch(self, own: Option<String>, health: Weak<Health>) {
         let mut interval = CHECK_INTERVALS.0;
         loop {
             sleep(interval).await;
             interval = CHECK_INTERVALS.1.min(2 * interval);
 
-            let found = self.find_founder(Some(&own)).await.map(ToString::to_string);
+            let found = self.second_founder(own.as_deref()).await;
             let Some(health) = health.upgrade() else { return };
             let known = std::mem::replace(&mut *health.second_founder.lock(), found.clone());
             if let Some(seed) = found

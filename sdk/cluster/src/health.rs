@@ -54,7 +54,8 @@ pub enum Problem {
     Busy(String),
     /// This machine's clock is wrong.
     Clock(ClockError),
-    /// This member is the founder, but another seed in its list has founded a cluster too.
+    /// A seed in this member's list has founded a cluster, although this member or an earlier seed
+    /// in the list is a founder.
     SecondFounder(String),
 }
 

@@ -85,8 +85,8 @@ pub use meetpoint_cluster_machine::{
 pub use member::{Member, State};
 pub use messages::{
     CodecError, Held, IncomingStream, MAX_NAME_LEN, MAX_PAYLOAD_LEN, Mailbox, Message, MessageCounters,
-    NameInUse, NotSent, Priority, Received, Refusal, RequestError, SendError, SharedState, StateChange,
-    StateChanges, Streams, Subscription, TopicMessage, TransferError,
+    MissedCount, NameInUse, NotSent, Priority, Received, Refusal, RequestError, SendError, SharedState,
+    StateChange, StateChanges, Streams, Subscription, TopicMessage, TransferError,
 };
 pub use quorum::QuorumError;
 pub use services::{Call, CallError, OfferError, OfferedService, ServiceCounters};

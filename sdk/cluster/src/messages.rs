@@ -55,7 +55,7 @@ pub use counters::MessageCounters;
 pub(crate) use drain::DrainGuard;
 use frame::Head;
 pub(crate) use gossip::Gossip;
-pub use gossip::{State as SharedState, StateChange, StateChanges, Subscription, TopicMessage};
+pub use gossip::{MissedCount, State as SharedState, StateChange, StateChanges, Subscription, TopicMessage};
 use kept::Kept;
 use mailbox::{Delivery, Receipt};
 pub use mailbox::{Held, Mailbox};
@@ -78,6 +78,9 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RECEIVED_LEN: usize = 64 << 20;
 /// The memory that such a message uses in addition to its payload.
 const RECEIVED_OVERHEAD_LEN: usize = 256;
+
+/// The traffic within a few seconds that counts as progress. It exceeds that of keepalives.
+const MIN_PROGRESS_BYTES: u64 = 2_000;
 
 /// The inbox of one lane of a peer. It outlives the lane's streams.
 type SharedInbox = Arc<Mutex<Inbox>>;
@@ -361,6 +364,28 @@ impl Messenger {
             drain_guard: is_own.then(|| self.drain_guard()),
         };
         self.sender(to, Lane { priority: Priority::Normal, is_inner: true }).push(self, message);
+    }
+
+    /// Waits for a future. Gives up after an `interval` without traffic, or once `may_succeed` fails.
+    async fn while_data_flows<F: Future>(
+        &self,
+        interval: Duration,
+        future: F,
+        may_succeed: impl Fn() -> bool,
+    ) -> Option<F::Output> {
+        let mut future = std::pin::pin!(future);
+        let mut traffic = self.connections().traffic();
+
+        loop {
+            if let Ok(output) = tokio::time::timeout(interval, &mut future).await {
+                return Some(output);
+            }
+
+            let before = std::mem::replace(&mut traffic, self.connections().traffic());
+            if traffic.abs_diff(before) < MIN_PROGRESS_BYTES || !may_succeed() {
+                return None;
+            }
+        }
     }
 
     /// Waits until this member has the shared state of another one.

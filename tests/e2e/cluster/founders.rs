@@ -59,3 +59,19 @@ async fn a_second_seed_names_the_founder_after_a_probe() {
     });
     futures_util::future::try_join_all(newcomers).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_reports_that_two_of_its_seeds_are_founders() {
+    let [ada, bea] = ["ada", "bea"].map(|name| (name, free_port()));
+    let _founders = [start(&[ada]).await.unwrap(), start(&[bea]).await.unwrap()];
+
+    let seeds = [ada, bea].map(|(name, port)| format!("{name}@127.0.0.1:{port}"));
+    let member = Cluster::builder("cid").host("127.0.0.1").secret(SECRET).seeds(seeds).start().await.unwrap();
+
+    let reported = async {
+        while !member.health_check().iter().any(|problem| matches!(problem, Problem::SecondFounder(_))) {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(STEP_TIMEOUT, reported).await.unwrap();
+}

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use bytes::Bytes;
 use meetpoint::Node;
-use meetpoint_cluster::{Cluster, Message, Priority, Received};
+use meetpoint_cluster::{Cluster, Message, Priority, Received, State};
 use meetpoint_lab::{Host, Lab, NatKind};
 use meetpoint_test_support::binary::{STEP_TIMEOUT, Server};
 use meetpoint_test_support::command::{limit_upload, succeeds};
@@ -182,5 +182,60 @@ fn a_stop_waits_for_a_long_transmission_but_not_for_a_stuck_program() {
         let ((), job) = tokio::join!(bea.stop(), jobs.next());
 
         assert_eq!(job.unwrap().payload, payload);
+    });
+}
+
+#[test]
+fn publications_during_an_outage_are_delivered_or_counted() {
+    // This exceeds the publisher's cache.
+    const MESSAGES: u64 = 1_100;
+    let Some(sites) = Sites::build("publications_during_an_outage_are_delivered_or_counted") else { return };
+    let firewall = |command: &str| succeeds(sites.hosts[1].command("nft").arg(command));
+
+    sites.run(async {
+        let members = sites.pair().await;
+        let mut subscriptions = Vec::new();
+        for (member, other) in members.iter().zip(["bea", "ada"]) {
+            subscriptions.push(member.subscribe(other).await.unwrap());
+        }
+
+        firewall(
+            "table ip outage { chain inbound { type filter hook input priority 0; policy drop; }; \
+             chain outbound { type filter hook output priority 0; policy drop; }; }",
+        );
+        while members.iter().any(|member| member.members().iter().all(|known| known.state != State::Dead)) {
+            sleep(STEP_TIMEOUT / 1_000).await;
+        }
+        for member in &members {
+            for _ in 0..MESSAGES {
+                member.publish(member.node().name(), "news").await.unwrap();
+            }
+        }
+        firewall("delete table ip outage");
+
+        for mut subscription in subscriptions {
+            let mut received = 0;
+            while received + subscription.missed() < MESSAGES {
+                received += u64::from(timeout(STEP_TIMEOUT / 1_000, subscription.next()).await.is_ok());
+            }
+            assert_eq!((received, subscription.missed()), (1_024, MESSAGES - 1_024));
+        }
+    });
+}
+
+#[test]
+fn a_new_member_waits_for_the_state_on_a_slow_line() {
+    const KEYS: usize = 100;
+    let Some(sites) = Sites::build("a_new_member_waits_for_the_state_on_a_slow_line") else { return };
+    succeeds(&mut limit_upload(&sites.hosts[0], Some("400kbit")));
+
+    sites.run(async {
+        let ada = sites.start(0, "ada").await;
+        for key in 0..KEYS {
+            ada.state().set(&key.to_string(), vec![0; 3_000]).await.unwrap();
+        }
+
+        let bea = sites.start(1, "bea").await;
+        assert_eq!(bea.state().all().len(), KEYS);
     });
 }

@@ -76,7 +76,7 @@ pub use sessions::{
 pub use state::{
     Change, Digest, MAX_KEY_LEN, MAX_WRITTEN_LEN, SharedState, Stamp, TOMBSTONE_TTL, WriteError,
 };
-pub use topics::{Gossip, MessageId, Output as TopicOutput, Published, Topics};
+pub use topics::{Gossip, MessageId, MessageRange, Output as TopicOutput, Published, Topics};
 pub use view::MAX_MEMBERS;
 pub use wire::MAX_FRAME;
 

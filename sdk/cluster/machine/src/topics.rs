@@ -13,6 +13,7 @@
 //!
 //! Deliberately absent: subscriptions, and connections.
 
+mod history;
 mod seen;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,6 +23,8 @@ use bytes::Bytes;
 use meetpoint_proto::{NodeId, Timers};
 use serde::{Deserialize, Serialize};
 
+use history::History;
+pub use history::MessageRange;
 use seen::Seen;
 
 /// How long a message may take after its id, before a neighbour is asked for it: a tree is slower than a direct link.
@@ -114,6 +117,7 @@ pub struct Topics {
     published: u64,
     neighbours: BTreeMap<NodeId, Link>,
     seen: Seen,
+    history: History,
     kept: BTreeMap<MessageId, Published>,
     kept_order: VecDeque<MessageId>,
     kept_len: usize,
@@ -133,6 +137,7 @@ impl Topics {
             published: 0,
             neighbours: BTreeMap::new(),
             seen: Seen::default(),
+            history: History::default(),
             kept: BTreeMap::new(),
             kept_order: VecDeque::new(),
             kept_len: 0,
@@ -163,7 +168,35 @@ impl Topics {
     /// The newest message of a topic that is remembered.
     #[must_use]
     pub fn last(&self, topic: &str) -> Option<&Published> {
-        self.kept_order.iter().rev().filter_map(|id| self.kept.get(id)).find(|message| message.topic == topic)
+        let cached = self.kept_order.iter().rev().filter_map(|id| self.kept.get(id));
+        let mut messages = cached.filter(|message| message.topic == topic).peekable();
+
+        // The last one to arrive may have been requested after its successors.
+        let publisher = messages.peek()?.id.publisher();
+        messages.filter(|message| message.id.publisher() == publisher).max_by_key(|message| message.id)
+    }
+
+    /// Adds a message that was published here, delivered or skipped to the [recent](Self::recent) ones.
+    pub fn record(&mut self, now: Instant, id: MessageId, topic: &str) {
+        self.history.insert(now, id, topic);
+    }
+
+    /// Returns the messages that were recorded within `age`, as far as they are remembered.
+    #[must_use]
+    pub fn recent(&self, now: Instant, age: Duration) -> Vec<MessageRange> {
+        self.history.ranges(|handled_at| now.saturating_duration_since(handled_at) <= age)
+    }
+
+    /// Returns the topic of a recent message.
+    #[must_use]
+    pub fn topic_of(&self, id: MessageId) -> Option<&str> {
+        self.history.topic(id)
+    }
+
+    /// Handles the recent messages of a neighbor, as if it had announced each of them.
+    pub fn handle_recent(&mut self, now: Instant, from: NodeId, ranges: Vec<MessageRange>) {
+        let ids = ranges.into_iter().flat_map(MessageRange::ids).take(history::MAX_MESSAGES);
+        self.handle(now, from, Gossip::Have(ids.collect()));
     }
 
     /// Returns whether a message has been published here, delivered, or skipped.
@@ -490,6 +523,29 @@ mod tests {
             assert_eq!(requests(&mut topics, now), 0);
         }
         assert_eq!(requests(&mut topics, now + GRAFT_TIMEOUT), 1);
+    }
+
+    #[test]
+    fn a_new_neighbor_requests_the_recent_messages_that_it_lacks() {
+        let start = crate::testing::start_of_time();
+        let mut publisher = Topics::new(id(1), 1);
+        let messages = [0, 10, 11, 12].map(|second| {
+            let message = publisher.publish("t", Bytes::new());
+            publisher.record(start + Duration::from_secs(second), message.id, "t");
+            message
+        });
+
+        let now = start + Duration::from_secs(12);
+        let mut neighbor = Topics::new(id(2), 1);
+        neighbor.set_neighbours(&BTreeSet::from([id(1)]));
+        neighbor.skip(now, messages[2].id);
+        neighbor.handle_recent(now, id(1), publisher.recent(now, Duration::from_secs(5)));
+        neighbor.handle_timeout(now + GRAFT_TIMEOUT);
+
+        let requests: Vec<Output> = std::iter::from_fn(|| neighbor.poll_output()).collect();
+        let request =
+            |index: usize| Output::Send { to: id(1), gossip: Gossip::Graft(vec![messages[index].id]) };
+        assert_eq!(requests, [request(1), request(3)]);
     }
 
     #[test]

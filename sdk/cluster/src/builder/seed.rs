@@ -38,6 +38,11 @@ impl Builder {
         self
     }
 
+    pub(super) fn listed_seeds(&self, seeds: &[SeedAddr]) -> ListedSeeds {
+        let is_private = self.network.cluster_type == Some(ClusterNetwork::Private);
+        ListedSeeds { seeds: seeds.to_vec(), is_private }
+    }
+
     /// Founds the cluster, unless another seed has done so. A founder that has its data always
     /// resumes its own cluster.
     pub(super) async fn start_as_first_seed(
@@ -46,11 +51,9 @@ impl Builder {
         seeds: &[SeedAddr],
         secrets: Vec<ClusterSecret>,
     ) -> Result<Cluster, StartError> {
-        let is_private = self.network.cluster_type == Some(ClusterNetwork::Private);
-        let listed = ListedSeeds { seeds: seeds.to_vec(), is_private };
-
         if !self.server.has_registry(&self.name)
-            && let Some(founder) = listed.find_founder(None).await
+            && let Some(founder) =
+                self.listed_seeds(seeds).homes().await.into_iter().next().map(|home| home.seed)
         {
             if is_same_name(founder.name.as_str(), &self.name) {
                 return Err(StartError::NameTaken(format!(
@@ -65,8 +68,6 @@ impl Builder {
             return self.join(ip, seeds, &secrets).await;
         }
 
-        let cluster = self.found(ip, seeds[0].port, secrets).await?;
-        cluster.watch_for_founders(listed);
-        Ok(cluster)
+        self.found(ip, seeds[0].port, secrets).await
     }
 }

@@ -5,8 +5,8 @@
 //! needed, used by both members, and closed when no stream has been on it for a while.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use meetpoint::trace::{self, Causes};
@@ -41,6 +41,8 @@ type Slot = Arc<tokio::sync::Mutex<Option<Arc<Shared>>>>;
 pub(super) struct Connections {
     protocols: [Protocol; 2],
     slots: Mutex<HashMap<(NodeId, bool), Slot>>,
+    /// All connections. If two members connect to each other concurrently, one has no slot.
+    served: Mutex<Vec<Weak<Shared>>>,
     /// Members to which there is something to send, and no connection, and since when.
     missing: Mutex<HashMap<NodeId, Instant>>,
     /// The traced requests under way. A connection that is opened for one is part of its trace.
@@ -51,7 +53,13 @@ impl Connections {
     pub(super) fn new(node: &Node) -> Result<Self, ProtocolError> {
         let [urgent, low] = PROTOCOLS;
         let protocols = [node.protocol(urgent)?, node.protocol(low)?];
-        Ok(Self { protocols, slots: Mutex::default(), missing: Mutex::default(), traced: Causes::default() })
+        Ok(Self {
+            protocols,
+            slots: Mutex::default(),
+            served: Mutex::default(),
+            missing: Mutex::default(),
+            traced: Causes::default(),
+        })
     }
 
     fn slot(&self, peer: NodeId, is_low: bool) -> Slot {
@@ -108,8 +116,15 @@ impl Connections {
 
     /// Returns the bytes that the open connections have sent and received.
     pub(super) fn traffic(&self) -> u64 {
-        let stats = self.open().into_iter().map(|shared| shared.connection.stats());
+        let served = self.served.lock();
+        let stats = served.iter().filter_map(Weak::upgrade).map(|shared| shared.connection.stats());
         stats.map(|stats| stats.sent_bytes + stats.received_bytes).sum()
+    }
+
+    fn add_served(&self, shared: &Arc<Shared>) {
+        let mut served = self.served.lock();
+        served.retain(|shared| shared.strong_count() > 0);
+        served.push(Arc::downgrade(shared));
     }
 
     pub(super) fn stats(&self) -> Vec<(NodeId, PathInfo, ConnectionStats)> {
@@ -156,6 +171,8 @@ impl Connections {
 
 /// Serves a connection until it ends, or no stream has been on it for a while.
 async fn accept_streams(messenger: Messenger, shared: Arc<Shared>) {
+    messenger.connections().add_served(&shared);
+
     let mut idle_at = Instant::now() + IDLE_TIMEOUT;
     loop {
         tokio::select! {

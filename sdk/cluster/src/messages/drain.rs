@@ -5,7 +5,6 @@
 //! stuck, which is not. To tell these apart, the member sends a *marker* behind its messages, which
 //! the receiver confirms without involving its program.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -13,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::Messenger;
 use super::frame::{self, Head};
@@ -21,8 +20,6 @@ use super::sender::Outgoing;
 
 /// How long a stopping member waits without any progress.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// The traffic that counts as progress. It exceeds that of keepalives.
-const MIN_PROGRESS_BYTES: u64 = 2_000;
 /// The interval between two checks of the remaining work.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The cancellation of a request that does not exist, which every version confirms immediately.
@@ -117,14 +114,6 @@ impl Messenger {
             sender.push(self, marker);
             outcome
         });
-        let mut confirmations = pin!(join_all(markers));
-
-        let mut traffic = self.connections().traffic();
-        while timeout(DRAIN_TIMEOUT, &mut confirmations).await.is_err() {
-            let before = std::mem::replace(&mut traffic, self.connections().traffic());
-            if traffic.abs_diff(before) < MIN_PROGRESS_BYTES {
-                return;
-            }
-        }
+        self.while_data_flows(DRAIN_TIMEOUT, join_all(markers), || true).await;
     }
 }

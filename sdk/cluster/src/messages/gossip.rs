@@ -2,7 +2,9 @@
 //! program.
 //!
 //! Each neighbor either receives a message, or is notified that it has missed it. [`backlog`] is the
-//! sender's side of this rule, and [`awaited`] the receiver's. [`state`] compares the shared state.
+//! sender's side of this rule, and [`awaited`] the receiver's. A new neighbor is told about all
+//! messages since its start, so that the rule also holds across outages. [`state`] compares the
+//! shared state.
 
 mod api;
 mod awaited;
@@ -17,7 +19,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use meetpoint::NodeId;
 use meetpoint_cluster_machine::{
-    Change, Digest, Gossip as TopicGossip, MessageId, Published, SharedState, TopicOutput, Topics,
+    Change, Digest, Gossip as TopicGossip, MessageId, MessageRange, Published, SharedState, TopicOutput,
+    Topics,
 };
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
@@ -28,7 +31,7 @@ use super::Messenger;
 use super::mailbox::Receipt;
 use crate::clock::Clock;
 use api::{MAX_SUBSCRIBER_LAG, Subscribers};
-pub use api::{State, StateChange, StateChanges, Subscription, TopicMessage};
+pub use api::{MissedCount, State, StateChange, StateChanges, Subscription, TopicMessage};
 use awaited::Awaited;
 use backlog::Backlogs;
 pub(super) use backlog::Charge;
@@ -55,6 +58,8 @@ enum GossipMessage {
         id: MessageId,
         topic: String,
     },
+    /// The sender has handled these messages since the receiver started. Earlier releases ignore this.
+    Recent(Vec<MessageRange>),
 }
 
 /// The topics and the shared state of one member.
@@ -137,7 +142,10 @@ impl Gossip {
                 // The next timeout may be another one, or there is a new neighbour.
                 () = self.wake.notified() => {
                     let fresh = std::mem::take(&mut *self.fresh.lock());
-                    fresh.into_iter().for_each(|neighbour| self.compare(&messenger, neighbour));
+                    for neighbour in fresh {
+                        self.announce_recent(&messenger, neighbour);
+                        self.compare(&messenger, neighbour);
+                    }
                 }
                 _ = compare.tick() => {
                     turn += 1;
@@ -175,6 +183,12 @@ impl Gossip {
                     self.give_up(messenger, &mut topics, id, &topic);
                 }
             }
+            GossipMessage::Recent(ranges) => {
+                let mut topics = self.topics();
+                topics.handle_recent(Instant::now(), from, ranges);
+                self.carry_out(messenger, &mut topics, None);
+                self.wake.notify_one();
+            }
         }
         receipt.taken();
     }
@@ -189,6 +203,7 @@ impl Gossip {
         {
             let mut topics = self.topics();
             let message = topics.publish(topic, payload);
+            topics.record(Instant::now(), message.id, topic);
             self.carry_out(messenger, &mut topics, Some(message));
         }
 
@@ -238,8 +253,8 @@ impl Gossip {
             }
             TopicGossip::Graft(ids) => {
                 let evicted = ids.iter().filter(|id| !topics.is_cached(**id));
-                for message in evicted.filter_map(|id| self.backlogs.announced(from, *id)) {
-                    self.send(messenger, from, &GossipMessage::Topic(TopicGossip::Message(message)), None);
+                for response in evicted.filter_map(|id| self.response_for_evicted(&topics, from, *id)) {
+                    self.send(messenger, from, &response, None);
                 }
                 receipt.taken();
             }
@@ -251,12 +266,40 @@ impl Gossip {
         self.wake.notify_one();
     }
 
+    /// Returns the response to a request for a message that is no longer cached.
+    fn response_for_evicted(
+        &self,
+        topics: &Topics,
+        neighbor: NodeId,
+        id: MessageId,
+    ) -> Option<GossipMessage> {
+        match self.backlogs.announced(neighbor, id) {
+            Some(message) => Some(GossipMessage::Topic(TopicGossip::Message(message))),
+            None => Some(GossipMessage::Dropped { id, topic: topics.topic_of(id)?.to_owned() }),
+        }
+    }
+
+    /// Tells a new neighbor which messages this member has handled since that neighbor started.
+    fn announce_recent(&self, messenger: &Messenger, neighbor: NodeId) {
+        let started = messenger.members().lock().member(&neighbor).map(|known| known.profile.started_unix_ms);
+        let Some(started_unix_ms) = started else { return };
+
+        let age = Duration::from_millis(self.clock.unix_ms().saturating_sub(started_unix_ms));
+        let ranges = self.topics().recent(Instant::now(), age);
+        if !ranges.is_empty() {
+            self.send(messenger, neighbor, &GossipMessage::Recent(ranges), None);
+        }
+    }
+
     /// Handles the outputs of one input. `new` is the message that this member has just published.
     fn carry_out(&self, messenger: &Messenger, topics: &mut Topics, mut new: Option<Published>) {
         while let Some(output) = topics.poll_output() {
             match output {
                 // The delivery of a message precedes its copies and announcements.
-                TopicOutput::Deliver(message) => self.deliver(new.insert(message)),
+                TopicOutput::Deliver(message) => {
+                    topics.record(Instant::now(), message.id, &message.topic);
+                    self.deliver(new.insert(message));
+                }
                 TopicOutput::Send { to, gossip } => {
                     let message = match &new {
                         Some(new) if self.backlogs.is_too_far_behind(to) => {
@@ -309,9 +352,12 @@ impl Gossip {
 
     /// Counts a message as missed, and notifies the neighbors, because they may rely on this member.
     fn give_up(&self, messenger: &Messenger, topics: &mut Topics, id: MessageId, topic: &str) {
-        if !topics.skip(Instant::now(), id) {
+        let now = Instant::now();
+        if !topics.skip(now, id) {
             return;
         }
+
+        topics.record(now, id, topic);
         if let Some(subscribers) = self.subscribers.lock().get(topic) {
             subscribers.lost.fetch_add(1, Relaxed);
         }

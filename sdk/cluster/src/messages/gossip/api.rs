@@ -1,5 +1,6 @@
 //! The program's view of topics and shared state.
 
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -44,11 +45,30 @@ impl Subscribers {
     }
 
     pub(super) fn subscribe(&self) -> Subscription {
-        Subscription {
-            reader: CountingReader::new(self.messages.subscribe()),
+        let missed = MissedCount {
+            skipped: Arc::default(),
             lost: Arc::clone(&self.lost),
             lost_before: self.lost.load(Relaxed),
-        }
+        };
+        Subscription { reader: CountingReader::new(self.messages.subscribe()), missed }
+    }
+}
+
+/// The number of messages that a [`Subscription`] has missed. It can be read while a task waits for
+/// the next message.
+#[derive(Debug, Clone)]
+pub struct MissedCount {
+    /// The messages that have reached this member while the subscriber was too far behind.
+    skipped: Arc<AtomicU64>,
+    lost: Arc<AtomicU64>,
+    lost_before: u64,
+}
+
+impl MissedCount {
+    /// Returns the current value of [`Subscription::missed`].
+    #[must_use]
+    pub fn get(&self) -> u64 {
+        self.skipped.load(Relaxed) + self.lost.load(Relaxed) - self.lost_before
     }
 }
 
@@ -56,21 +76,26 @@ impl Subscribers {
 #[derive(Debug)]
 pub struct Subscription {
     reader: CountingReader<TopicMessage>,
-    lost: Arc<AtomicU64>,
-    lost_before: u64,
+    missed: MissedCount,
 }
 
 impl Subscription {
     /// The next message; `None` once this member has left. Cancelling loses nothing.
     pub async fn next(&mut self) -> Option<TopicMessage> {
-        self.reader.next().await
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 
     /// Returns how many messages this subscriber has missed, because it was more than 1,024 messages
-    /// behind, or because this member's connections were too slow for the publisher.
+    /// behind, or because this member's connections were too slow or down for too long.
     #[must_use]
     pub fn missed(&self) -> u64 {
-        self.reader.missed + self.lost.load(Relaxed) - self.lost_before
+        self.missed.get()
+    }
+
+    /// Returns a handle that follows [`missed`](Self::missed).
+    #[must_use]
+    pub fn missed_count(&self) -> MissedCount {
+        self.missed.clone()
     }
 }
 
@@ -79,7 +104,9 @@ impl Stream for Subscription {
     type Item = TopicMessage;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<TopicMessage>> {
-        self.reader.poll_next(cx)
+        let next = self.reader.poll_next(cx);
+        self.missed.skipped.store(self.reader.missed, Relaxed);
+        next
     }
 }
 

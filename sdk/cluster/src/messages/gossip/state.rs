@@ -5,7 +5,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use meetpoint::NodeId;
 use meetpoint_cluster_machine::{Change, Digest, WriteError};
-use tokio::time::timeout;
 
 use super::{CHANGES, Gossip, GossipMessage};
 use crate::access::MESSAGES;
@@ -13,7 +12,8 @@ use crate::messages::{Messenger, Priority};
 
 /// Bytes of changes in one message.
 const MAX_CHANGES_LEN: usize = 256 << 10;
-/// How long a new member waits for one neighbor's state, and how many neighbors it asks.
+/// How long a new member waits for one neighbor's state while no data arrives, and how many
+/// neighbors it asks.
 const SYNCHRONIZE_TIMEOUT: Duration = Duration::from_millis(2_500);
 const MAX_SYNCHRONIZE_ATTEMPTS: usize = 3;
 
@@ -27,17 +27,19 @@ impl Gossip {
             messenger.members().lock().member(id).map(|member| member.profile.started_unix_ms)
         });
 
+        let mut has_timed_out = false;
         for neighbor in neighbors.iter().take(MAX_SYNCHRONIZE_ATTEMPTS) {
-            let is_synchronized = *self.is_synchronized.borrow();
-            if is_synchronized
-                || timeout(SYNCHRONIZE_TIMEOUT, self.fetch(messenger, *neighbor)).await == Ok(true)
-            {
+            if *self.is_synchronized.borrow() {
                 return;
             }
+
+            let fetch = self.fetch(messenger, *neighbor);
+            let is_alive = || !messenger.is_gone(neighbor);
+            has_timed_out |= messenger.while_data_flows(SYNCHRONIZE_TIMEOUT, fetch, is_alive).await.is_none();
         }
 
-        if !neighbors.is_empty() {
-            tracing::info!("the shared state has not arrived yet; continuing without it");
+        if has_timed_out && !*self.is_synchronized.borrow() {
+            tracing::warn!("the shared state has not arrived yet; continuing without it");
         }
     }
 
