@@ -1,5 +1,6 @@
 //! Prints the SDK's log messages, which programs in other languages have no other way to see.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::{env, io};
 
 use tracing::Level;
@@ -9,17 +10,21 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 const VARIABLE: &str = "MEETPOINT_LOG";
 
-/// Writes log messages to standard error if the environment sets a log level.
+static PRINTS_WARNINGS: AtomicBool = AtomicBool::new(false);
+
+/// Writes log messages to standard error if the environment or [`print_warnings`] sets a log level.
 pub(crate) fn init_from_env() {
-    if let Some(levels) = levels_from_env() {
-        init(&levels);
+    match levels_from_env() {
+        Some(levels) => init(&levels),
+        None if PRINTS_WARNINGS.load(Relaxed) => init("warn"),
+        None => {}
     }
 }
 
 /// Writes warnings to standard error, unless the environment sets another log level. Call this
-/// before the first use of the runtime.
+/// before the first use of the runtime, which is when the environment is read.
 pub fn print_warnings() {
-    init(levels_from_env().as_deref().unwrap_or("warn"));
+    PRINTS_WARNINGS.store(true, Relaxed);
 }
 
 fn levels_from_env() -> Option<String> {

@@ -346,7 +346,8 @@ class Cluster:
 
     async def subscribe(self, topic: str) -> Subscription[TopicMessage]:
         """The messages of a topic from now on."""
-        return Subscription(await self._native.subscribe(topic), TopicMessage)
+        arrivals, missed = await self._native.subscribe(topic)
+        return Subscription(arrivals, TopicMessage, missed.get)
 
     @property
     def state(self) -> SharedState:
@@ -443,7 +444,14 @@ class SharedState:
 
     def watch(self) -> Subscription[tuple[str, bytes | None]]:
         """Changes from now on, this member's own included: a key, and its value; None if it was deleted."""
-        return Subscription(self._native.state_changes(), lambda key, value: (key, value))
+        missed = 0
+
+        def change(missed_so_far: int, key: str, value: bytes | None) -> tuple[str, bytes | None]:
+            nonlocal missed
+            missed = missed_so_far
+            return key, value
+
+        return Subscription(self._native.state_changes(), change, lambda: missed)
 
 
 class Sessions:

@@ -74,15 +74,14 @@ class TopicMessage:
 class Subscription(Arrivals[T]):
     """Broadcast items from now on. A slow reader delays nobody: it misses items when it is more than 1,024 behind."""
 
-    missed = 0
-    """How many items this reader has missed so far."""
+    def __init__(self, native: _native.Arrivals, make: Callable[..., T], missed: Callable[[], int]) -> None:
+        super().__init__(native, make)
+        self._missed = missed
 
-    def __init__(self, native: _native.Arrivals, make: Callable[..., T]) -> None:
-        def counted(missed: int, *fields: object) -> T:
-            self.missed = missed
-            return make(*fields)
-
-        super().__init__(native, counted)
+    @property
+    def missed(self) -> int:
+        """How many items this reader has missed so far."""
+        return self._missed()
 
 
 Handler = Callable[[Received], Awaitable[Optional[Payload]]]

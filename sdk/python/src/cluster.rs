@@ -316,19 +316,20 @@ impl Cluster {
         self.0.future(py, |cluster| async move { Ok(cluster.publish(&topic, payload).await?) })
     }
 
-    /// A future of a topic's messages: how many were missed so far, the sender, the payload.
+    /// A future of a topic's messages, each with its sender and payload, and of the missed count.
     fn subscribe<'py>(&self, py: Python<'py>, topic: String) -> PyResult<Bound<'py, PyAny>> {
         self.0.future(py, |cluster| async move {
-            let messages = Arc::new(Mutex::new(cluster.subscribe(&topic).await?));
-            Ok(MemberEnding::new(&cluster).arrivals(messages, async |messages| {
-                let mut messages = messages.lock().await;
-                match messages.next().await {
-                    Some(message) => {
-                        arrival((messages.missed(), message.from.to_string(), message.payload.to_vec()))
+            let messages = cluster.subscribe(&topic).await?;
+            let missed = MissedCount(messages.missed_count());
+
+            let arrivals =
+                MemberEnding::new(&cluster).arrivals(Arc::new(Mutex::new(messages)), async |messages| {
+                    match messages.lock().await.next().await {
+                        Some(message) => arrival((message.from.to_string(), message.payload.to_vec())),
+                        None => Ok(None),
                     }
-                    None => Ok(None),
-                }
-            }))
+                });
+            Ok((arrivals, missed))
         })
     }
 
@@ -429,5 +430,16 @@ impl Cluster {
                 None => Ok(None),
             }
         })
+    }
+}
+
+/// The number of messages that a subscription has missed.
+#[pyclass(frozen)]
+pub(crate) struct MissedCount(meetpoint_cluster::MissedCount);
+
+#[pymethods]
+impl MissedCount {
+    fn get(&self) -> u64 {
+        self.0.get()
     }
 }

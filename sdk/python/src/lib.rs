@@ -41,7 +41,7 @@ mod _native {
     use crate::close_reason::is_transient_reason;
     #[cfg(feature = "cluster")]
     #[pymodule_export]
-    use crate::cluster::{Cluster, start_member};
+    use crate::cluster::{Cluster, MissedCount, start_member};
     #[pymodule_export]
     use crate::connection::{Connection, Receiver, Sender};
     #[pymodule_export]
@@ -63,4 +63,11 @@ mod _native {
     #[cfg(feature = "cluster")]
     #[pymodule_export]
     use crate::testing::TestServer;
+
+    #[pymodule_init]
+    #[allow(clippy::unnecessary_wraps, reason = "PyO3 requires this signature")]
+    fn init(_module: &pyo3::Bound<'_, pyo3::types::PyModule>) -> pyo3::PyResult<()> {
+        meetpoint_bindings::print_warnings();
+        Ok(())
+    }
 }

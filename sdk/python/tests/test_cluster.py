@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import pickle
 import socket
+import subprocess
+import sys
 import unittest
 from collections.abc import Awaitable
 from typing import TypeVar
@@ -334,6 +336,22 @@ class Alone(unittest.IsolatedAsyncioTestCase):
         founder = Cluster("seed1", secret="correct horse", host="127.0.0.1", port=port, temporary_data=True)
         async with founder, Cluster("worker1", secret="correct horse", seed=seed) as worker:
             self.assertEqual({member.name for member in worker.alive}, {"seed1", "worker1"})
+
+    def test_warnings_are_printed_by_default(self) -> None:
+        program = """
+import asyncio, sys
+from meetpoint.cluster import Cluster
+
+async def main():
+    port = int(sys.argv[1])
+    async with Cluster("alone", secret="correct horse", host="127.0.0.1", port=port, temporary_data=True) as member:
+        await member.publish("news", "nobody receives this")
+
+asyncio.run(main())
+"""
+        command = [sys.executable, "-c", program, str(free_port())]
+        done = subprocess.run(command, check=True, capture_output=True, timeout=STEP_TIMEOUT_S)
+        self.assertIn(b"may not have been delivered", done.stderr)
 
     async def test_member_start_errors(self) -> None:
         with self.assertRaisesRegex(meetpoint.StartError, "seed1@192.168.1.10:4369"):
