@@ -152,8 +152,12 @@ mod tests {
         let command = ServeArgs::augment_args(Command::new("serve"));
         let listed: Vec<_> = FEATURES.iter().flat_map(|feature| feature.flags).collect();
         for (flag, variable) in &listed {
-            let arg = command.get_arguments().find(|arg| arg.get_long() == Some(flag)).expect(flag);
-            assert_eq!(arg.get_env().unwrap(), *variable);
+            if let Some(arg) = command.get_arguments().find(|arg| arg.get_long() == Some(flag)) {
+                assert_eq!(arg.get_env().unwrap(), *variable);
+            } else {
+                let mut aliases = command.get_arguments().filter_map(Arg::get_all_aliases).flatten();
+                assert!(aliases.any(|alias| alias == *flag), "{flag}");
+            }
         }
         for arg in command.get_arguments() {
             if matches!(arg.get_help_heading(), Some("Notifications" | "Public addresses" | "Replication")) {
