@@ -107,7 +107,9 @@ impl Membership {
             Standing::Alive | Standing::Suspect => {}
             Standing::Dead | Standing::Left | Standing::Removed => {
                 self.overlay.remove(&node);
-                if standing != Standing::Dead {
+                if standing == Standing::Dead {
+                    self.retry_soon(now);
+                } else {
                     self.timers.set(Timer::Forget(node), Some(now + LEFT_MEMBER_TTL));
                 }
                 if was_present {

@@ -100,6 +100,12 @@ impl Membership {
         frames.into_iter().for_each(|frame| self.push_frame(to, frame));
     }
 
+    /// Shortens the wait for the next retry, which is long while no member has died recently.
+    pub(super) fn retry_soon(&mut self, now: Instant) {
+        let due = now + self.config.period * RETRY_PERIODS;
+        self.timers.set(Timer::Retry, self.timers.get(&Timer::Retry).into_iter().chain([due]).min());
+    }
+
     /// Checks whether a dead member is back, or was only on the other side of a partition. A member that is away for longer than
     /// [`Config::retry_dead_for`](crate::Config::retry_dead_for) is considered gone by the side that has the quorum, and no
     /// longer counts for it.

@@ -37,6 +37,22 @@ fn a_partition_is_one_event_and_heals_by_itself() {
 }
 
 #[test]
+fn members_reunite_soon_after_an_outage_of_any_length() {
+    for (seed, outage_s) in (0..).zip((8..80).step_by(6)) {
+        let mut cluster = Cluster::formed(seed, 2);
+        cluster.run(10 * SECOND);
+        cluster.part(|index| u8::from(index == 0));
+        cluster.run(outage_s * SECOND);
+
+        cluster.part(|_| 0);
+        let end = cluster.now + 15 * SECOND;
+        let healed =
+            cluster.run_until(end, |cluster| (0..2).all(|index| cluster.all_see(index, Standing::Alive)));
+        assert!(healed.is_some(), "seed {seed}, outage of {outage_s} s");
+    }
+}
+
+#[test]
 fn a_returning_member_does_not_bring_down_the_others() {
     for (seed, size) in (0..12).zip([3, 4, 20].into_iter().cycle()) {
         let mut cluster = Cluster::formed(seed, size);
