@@ -57,6 +57,8 @@ impl History {
                 assert!(parse(number) > previous, "{name} received {number} from {sender} after {previous}");
                 numbers.push(parse(number));
             }
+            // The sender keeps trying after this warning, so it does not excuse a loss.
+            ["missed" | "bulk-missed", .., "unreachable"] => {}
             ["missed", recipient, count, reason] => {
                 let reasons = self.reports.entry(recipient.to_owned()).or_default();
                 *reasons.entry(reason.to_owned()).or_default() += parse(count);
