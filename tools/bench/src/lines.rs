@@ -66,6 +66,8 @@ pub enum Case {
     Gigabit,
     /// No emulated link, so the CPU is the limit.
     Lan,
+    /// The same without UDP, and without the relay's rate limits.
+    LanRelayed,
     /// 20 Mbit/s, 40 ms, a buffer of 5 ms, shared with a download over TCP with CUBIC.
     SharedShort,
     /// The same with a buffer of 40 ms.
@@ -98,7 +100,7 @@ impl Case {
             Self::LossPolicer => Line { is_policed: true, ..lossy },
             Self::LongFat => Line { lost_permille: 1, ..Line::clean(100, 200) },
             Self::Gigabit => Line::clean(1_000, 150),
-            Self::Lan => Line::clean(u32::MAX, 0),
+            Self::Lan | Self::LanRelayed => Line::clean(u32::MAX, 0),
             Self::SharedShort => Line { buffer: Duration::from_millis(5), ..dsl },
             Self::Shared => dsl,
             Self::SharedLong => Line { buffer: Duration::from_secs(1), ..dsl },
@@ -123,7 +125,7 @@ impl Case {
 
     /// Returns whether contestants that ran concurrently would compete for the processors.
     const fn needs_whole_machine(self) -> bool {
-        matches!(self, Self::Gigabit | Self::Lan | Self::Proxy)
+        matches!(self, Self::Gigabit | Self::Lan | Self::LanRelayed | Self::Proxy)
     }
 }
 

@@ -29,6 +29,10 @@ const SERVER_PORT: u16 = 8080;
 const FORWARD_PORT: u16 = 9100;
 const BUFFER_LEN: usize = 64 << 10;
 
+/// These rates exceed what the relay can forward.
+const NO_RATE_LIMITS: [&str; 4] =
+    ["--relay-rate=4G", "--relay-rate-per-user=4G", "--relay-rate-per-source=4G", "--relay-rate-total=4G"];
+
 /// The maximum size of TCP's socket buffers on long lines.
 ///
 /// The gigabit line and its router's queue hold 19 MB each. Recovering from a loss can need twice
@@ -85,7 +89,7 @@ impl<'a> Rig<'a> {
 
         let bottleneck = Arc::new(Mutex::new(Bottleneck::new(case.line(), seed, Instant::now())));
         let switch = match case {
-            Case::Lan => None,
+            Case::Lan | Case::LanRelayed => None,
             _ => Some(SlowSwitch::with_bottleneck(&lab, site.gateway.addr(), Arc::clone(&bottleneck))?),
         };
 
@@ -99,7 +103,7 @@ impl<'a> Rig<'a> {
                 processes
                     .push(site.tinyproxy(&format!("ConnectPort {SERVER_PORT}\nConnectPort {SERVICE_PORT}")));
             }
-            Case::StartRelayed => site.filter("meta l4proto udp drop"),
+            Case::StartRelayed | Case::LanRelayed => site.filter("meta l4proto udp drop"),
             _ => {}
         }
         let mut rig = Self {
@@ -125,11 +129,13 @@ impl<'a> Rig<'a> {
             Contestant::Bbr | Contestant::Cubic => {}
             Contestant::Meetpoint(program) | Contestant::Baseline(program) => {
                 let data = self.site.folder.path().join("data");
-                self.server = Some(Server::start(
-                    self.lab.server().command(program),
-                    &data,
-                    &["--public", &server_addr()],
-                ));
+                let public = server_addr();
+                let mut flags = vec!["--public", &public];
+                if matches!(self.case, Case::LanRelayed) {
+                    flags.extend(NO_RATE_LIMITS);
+                }
+                self.server = Some(Server::start(self.lab.server().command(program), &data, &flags));
+
                 let args = ["up", "--name", "far", "--offer", &format!("data={port}")];
                 self.processes.push(started(&mut self.command(&self.far, program, &args), "far offers"));
 
