@@ -38,7 +38,14 @@ impl Members {
         let bea = start(folder.path(), "bea", &["--seed", &seed]);
         let is_up = |line: &str| (line.contains(r#""event":"up""#) && line.contains("bea")).then_some(());
         ada.expect_line("bea", STEP_TIMEOUT, is_up).unwrap_or_else(|error| panic!("{error}"));
-        Self { folder, running: [ada, bea] }
+
+        // The others see a member before its start has completed and it has opened its socket.
+        let members = Self { folder, running: [ada, bea] };
+        poll(STEP_TIMEOUT, POLL_INTERVAL, || {
+            let output = members.run("bea", &["members"]);
+            output.status.success().then_some(()).ok_or_else(|| format!("{output:?}"))
+        });
+        members
     }
 
     fn command(&self, member: &str, args: &[&str]) -> Command {
