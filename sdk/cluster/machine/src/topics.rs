@@ -276,10 +276,10 @@ impl Topics {
                 continue;
             };
             self.timers.set(id, Some(now + GRAFT_TIMEOUT));
-            if self.neighbours.contains_key(&holder) {
-                self.set(holder, Link::Eager);
-                self.send(holder, Gossip::Graft(vec![id]));
-            }
+
+            // After an outage, the holder may regard this member as its neighbor first.
+            self.set(holder, Link::Eager);
+            self.send(holder, Gossip::Graft(vec![id]));
         }
     }
 
@@ -537,7 +537,7 @@ mod tests {
 
         let now = start + Duration::from_secs(12);
         let mut neighbor = Topics::new(id(2), 1);
-        neighbor.set_neighbours(&BTreeSet::from([id(1)]));
+        // This member has not noticed yet that the publisher is its neighbor again.
         neighbor.skip(now, messages[2].id);
         neighbor.handle_recent(now, id(1), publisher.recent(now, Duration::from_secs(5)));
         neighbor.handle_timeout(now + GRAFT_TIMEOUT);

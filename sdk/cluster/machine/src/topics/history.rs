@@ -62,7 +62,7 @@ impl History {
         self.entries.get(&id).map(|entry| &*entry.topic)
     }
 
-    /// Returns the messages whose time of handling satisfies `is_included`.
+    /// Returns the messages that were handled at a time for which `is_included` returns `true`.
     pub(super) fn ranges(&self, is_included: impl Fn(Instant) -> bool) -> Vec<MessageRange> {
         let mut ranges: Vec<MessageRange> = Vec::new();
 
