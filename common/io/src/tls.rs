@@ -4,12 +4,14 @@
 //! The caller decides which server certificates to accept. The server must always prove during the
 //! handshake that it holds the certificate's private key.
 
+mod roots;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
 };
@@ -17,6 +19,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::SigningKey;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+
+pub use self::roots::TrustedRoots;
 
 /// The certificate that a server presents, with the other arguments of [`ServerCertVerifier::verify_server_cert`].
 #[derive(Debug, Clone, Copy)]
@@ -64,26 +68,14 @@ where
 /// # Errors
 /// As [`client_config`].
 pub fn client_config_trusting(given: Vec<CertificateDer<'static>>) -> Result<ClientConfig, Error> {
-    let mut roots = native_roots();
-    roots.add_parsable_certificates(given.clone());
-    let algorithms = crypto_provider().signature_verification_algorithms.all;
+    let roots = TrustedRoots::system(&given);
     client_config(move |shown| {
         // A self-signed certificate usually calls itself an authority, and the check of chains refuses such a one for a server.
         if given.contains(shown.end_entity) {
             return Ok(());
         }
-        let own = ParsedCertificate::try_from(shown.end_entity)?;
-        verify_server_cert_signed_by_trust_anchor(&own, &roots, shown.intermediates, shown.now, algorithms)?;
-        verify_server_name(&own, shown.server_name)
+        roots.verify(shown)
     })
-}
-
-/// The machine's root certificates, without those that can't be parsed.
-#[must_use]
-pub fn native_roots() -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    roots
 }
 
 /// The common name of a certificate's issuer, without control characters; `None` if it has none, or the certificate is self-signed.

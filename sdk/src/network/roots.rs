@@ -1,8 +1,6 @@
 //! The root certificates that a node's TLS connections to servers trust.
 
-use std::sync::Arc;
-
-use meetpoint_io::tls::native_roots;
+use meetpoint_io::tls::TrustedRoots;
 use meetpoint_proto::text;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
@@ -16,7 +14,7 @@ pub(crate) enum Roots {
     #[default]
     Native,
     /// The application's own certificates.
-    Given(Arc<RootCertStore>),
+    Given(TrustedRoots),
 }
 
 impl Roots {
@@ -38,13 +36,13 @@ impl Roots {
                 return None;
             }
         }
-        Some(Self::Given(Arc::new(store)))
+        Some(Self::Given(TrustedRoots::only(store)))
     }
 
-    pub(crate) fn load(&self) -> Arc<RootCertStore> {
+    pub(crate) fn load(&self) -> TrustedRoots {
         match self {
-            Self::Native => Arc::new(native_roots()),
-            Self::Given(store) => Arc::clone(store),
+            Self::Native => TrustedRoots::system(&[]),
+            Self::Given(roots) => roots.clone(),
         }
     }
 }
@@ -66,7 +64,7 @@ mod tests {
             (vec![generated.signing_key.serialize_pem()], None),
             (vec![String::new()], None),
         ] {
-            assert_eq!(Roots::from_pem(&bundles).map(|roots| roots.load().len()), expected, "{bundles:?}");
+            assert_eq!(Roots::from_pem(&bundles).map(|roots| roots.load().count()), expected, "{bundles:?}");
         }
     }
 }

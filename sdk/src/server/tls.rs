@@ -15,10 +15,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use meetpoint_io::tls::{ServerCertificate, issuer};
+use meetpoint_io::tls::{ServerCertificate, TrustedRoots, issuer};
 use meetpoint_proto::id::Fingerprint;
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::CertificateDer;
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, Error, OtherError};
@@ -62,7 +60,7 @@ pub(crate) fn client_config(
     protocols: &[&[u8]],
     unverified: Option<Arc<Unverified>>,
 ) -> Result<ClientConfig, Error> {
-    let verifier = ServerVerifier { pins, roots, unverified, public: OnceLock::new() };
+    let verifier = ServerVerifier { pins, roots, unverified, loaded_roots: OnceLock::new() };
     let mut config = meetpoint_io::tls::client_config(move |certificate| verifier.check(certificate))?;
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
     Ok(config)
@@ -86,23 +84,18 @@ struct ServerVerifier {
     pins: Pins,
     roots: Roots,
     unverified: Option<Arc<Unverified>>,
-    /// Verifies against the roots; `None` inside if there are none.
-    public: OnceLock<Option<Arc<WebPkiServerVerifier>>>,
+    loaded_roots: OnceLock<TrustedRoots>,
 }
 
 impl ServerVerifier {
     fn check(&self, certificate: ServerCertificate<'_>) -> Result<(), Error> {
-        let ServerCertificate { end_entity, intermediates, server_name, ocsp_response, now } = certificate;
+        let end_entity = certificate.end_entity;
         let found = fingerprint(end_entity)?;
         if self.pins.keys.contains(&found) {
             return Ok(());
         }
-        let verdict = match self.public() {
-            Some(public) => public
-                .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
-                .map(|_| ()),
-            None => Err(CertificateError::UnknownIssuer.into()),
-        };
+
+        let verdict = self.loaded_roots.get_or_init(|| self.roots.load()).verify(certificate);
         let is_unknown = verdict == Err(CertificateError::UnknownIssuer.into());
         let refused_issuer =
             issuer(end_entity).filter(|_| is_unknown).map(|name| Arc::new(UnknownIssuer(name)));
@@ -121,18 +114,5 @@ impl ServerVerifier {
             let mismatch = PinMismatch { expected: Pins { refused_issuer, ..self.pins.clone() }, found };
             CertificateError::Other(OtherError(Arc::new(mismatch))).into()
         })
-    }
-
-    fn public(&self) -> Option<&WebPkiServerVerifier> {
-        let verifier = self.public.get_or_init(|| {
-            // The builder refuses an empty store: then no public certificate is trusted.
-            WebPkiServerVerifier::builder_with_provider(
-                self.roots.load(),
-                Arc::new(meetpoint_io::tls::crypto_provider()),
-            )
-            .build()
-            .ok()
-        });
-        verifier.as_deref()
     }
 }

@@ -12,9 +12,8 @@ use hyper::{Method, Request, Response, StatusCode};
 use instant_acme::{BodyWrapper, BytesResponse, HttpClient};
 use meetpoint_io::dial::Dial;
 use meetpoint_io::http;
-use meetpoint_io::tls::crypto_provider;
+use meetpoint_io::tls::{TrustedRoots, client_config};
 use parking_lot::Mutex;
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -34,16 +33,15 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) async fn new() -> io::Result<Self> {
-        let roots = tokio::task::spawn_blocking(meetpoint_io::tls::native_roots).await?;
-        if roots.is_empty() {
+        let roots = tokio::task::spawn_blocking(|| TrustedRoots::system(&[])).await?;
+        if roots.count() == 0 {
             return Err(io::Error::other(
                 "no root certificates found on this machine; install ca-certificates or set SSL_CERT_FILE",
             ));
         }
-        let builder = ClientConfig::builder_with_provider(Arc::new(crypto_provider()));
-        let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
-        let tls = Arc::new(builder.with_root_certificates(roots).with_no_client_auth()).into();
-        Ok(Self { tls, retry_after: Arc::default() })
+
+        let config = client_config(move |certificate| roots.verify(certificate)).map_err(io::Error::other)?;
+        Ok(Self { tls: Arc::new(config).into(), retry_after: Arc::default() })
     }
 
     /// The delay that the authority has asked for at a rate limit or an overload (RFC 8555, section 6.6).

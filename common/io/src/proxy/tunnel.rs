@@ -7,7 +7,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
@@ -81,11 +80,7 @@ impl Proxy {
     }
 
     async fn secure(&self, stream: Box<dyn ByteStream>) -> io::Result<Box<dyn ByteStream>> {
-        let config = ClientConfig::builder_with_provider(tls::crypto_provider().into())
-            .with_safe_default_protocol_versions()
-            .map_err(io::Error::other)?
-            .with_root_certificates(tls::native_roots())
-            .with_no_client_auth();
+        let config = tls::client_config_trusting(Vec::new()).map_err(io::Error::other)?;
         let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
         let failed = |error| {
             io::Error::other(format!(

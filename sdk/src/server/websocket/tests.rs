@@ -95,7 +95,7 @@ fn options(url: &str) -> OpenOptions {
         pins: Pins::default(),
         insecure_http: false,
         secrets: Arc::default(),
-        egress: trusting(Roots::Given(Arc::new(rustls::RootCertStore::empty()))),
+        egress: trusting(Roots::Given(meetpoint_io::tls::TrustedRoots::only(rustls::RootCertStore::empty()))),
     }
 }
 
