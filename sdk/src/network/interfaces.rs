@@ -79,8 +79,29 @@ pub(crate) fn tunnels() -> Vec<IpAddr> {
         return Vec::new();
     }
 
+    system_tunnels()
+}
+
+#[cfg(not(windows))]
+fn system_tunnels() -> Vec<IpAddr> {
     let all = if_addrs::get_if_addrs().unwrap_or_default();
     all.iter().filter(|interface| interface.is_p2p()).map(if_addrs::Interface::ip).collect()
+}
+
+#[cfg(windows)]
+fn system_tunnels() -> Vec<IpAddr> {
+    use ipconfig::{Adapter, IfType};
+
+    let is_tunnel = |adapter: &&Adapter| match adapter.if_type() {
+        IfType::Ppp | IfType::Tunnel => true,
+        // WireGuard and Wintun adapters have type 53, which the library cannot tell from mobile
+        // broadband. Their drivers append this word to the description, as in "WireGuard Tunnel".
+        IfType::Unsupported => adapter.description().contains(" Tunnel"),
+        _ => false,
+    };
+
+    let all = ipconfig::get_adapters().unwrap_or_default();
+    all.iter().filter(is_tunnel).flat_map(Adapter::ip_addresses).copied().collect()
 }
 
 /// A bridge without a network card. Its addresses lead to containers and virtual machines of this machine only.
