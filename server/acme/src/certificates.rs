@@ -19,6 +19,7 @@ use tokio::sync::{Notify, OnceCell, watch};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
+use crate::account::{self, AccountBinding};
 use crate::challenges::{Challenges, is_validation};
 use crate::name::HostName;
 use crate::order::{Issued, Order, OrderError, OrderErrorKind, PendingOrder};
@@ -27,8 +28,6 @@ use crate::{renewal, x509};
 
 /// The default ACME directory.
 pub const LETS_ENCRYPT: &str = instant_acme::LetsEncrypt::Production.url();
-/// The name of the ACME account's key in the [`Vault`]. No host name has a space.
-const ACCOUNT_ENTRY: &str = "account key";
 const MAX_ORDERS_AT_ONCE: usize = 4;
 const ORDER_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long a visitor's handshake waits for a name's first certificate.
@@ -70,6 +69,8 @@ pub type GivenCertificate = Box<dyn Fn(&HostName) -> Option<Arc<CertifiedKey>> +
 pub struct CertificateSettings {
     /// The URL of the ACME directory; `None` if nothing is ordered.
     pub directory: Option<String>,
+    /// The external account, for an authority that requires one.
+    pub binding: Option<AccountBinding>,
     /// Whether the ingress has a port for plain HTTP, at which an authority can validate too.
     pub has_http: bool,
     /// The operator's certificate. Its names are not ordered.
@@ -143,7 +144,8 @@ impl Certificates {
         stored: Vec<(String, String)>,
         vault: Box<dyn Vault>,
     ) -> Arc<Self> {
-        let account_key = stored.iter().find(|(name, _)| name == ACCOUNT_ENTRY).map(|(_, key)| key.clone());
+        let account_entry = account::vault_entry(settings.binding.as_ref());
+        let account_key = stored.iter().find(|(name, _)| *name == account_entry).map(|(_, key)| key.clone());
         let account_key = OnceCell::new_with(account_key.filter(|key| KeyPair::from_pem(key).is_ok()));
 
         let own_key = settings.own.as_ref().map(|own| own.key.as_str());
@@ -331,11 +333,11 @@ impl Certificates {
         by_http: bool,
         pending: Option<PendingOrder>,
     ) -> Result<Issued, OrderError> {
+        let directory = self.settings.directory.as_deref().unwrap_or_default();
         let account_key = self.account_key.get_or_try_init(async || {
-            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
-                .map_err(|error| error.to_string())?
-                .serialize_pem();
-            let saved = self.vault.save(ACCOUNT_ENTRY, Some(key.clone())).await;
+            let binding = self.settings.binding.as_ref();
+            let key = account::create_key(directory, binding).await.map_err(|error| error.to_string())?;
+            let saved = self.vault.save(&account::vault_entry(binding), Some(key.clone())).await;
             saved.map(|()| key).map_err(|error| format!("failed to store the ACME account key: {error}"))
         });
         let replaces = self.plan.lock().issued(name).and_then(|issued| x509::identifier(&issued.chain));
@@ -345,7 +347,8 @@ impl Certificates {
             Box::pin(self.save(name.clone()))
         };
         let order = Order {
-            directory: self.settings.directory.as_deref().unwrap_or_default(),
+            directory,
+            is_bound: self.settings.binding.is_some(),
             account_key: account_key.await?,
             name,
             fixed_key: own.map(|own| own.key.as_str()),

@@ -4,6 +4,7 @@
 //! published names. It does not listen on sockets or write files. The caller provides storage
 //! ([`Vault`]), and its listeners respond to the certificate authority using [`Challenges`].
 
+mod account;
 mod certificates;
 mod challenges;
 mod client;
@@ -13,6 +14,7 @@ mod plan;
 mod renewal;
 mod x509;
 
+pub use account::AccountBinding;
 pub use certificates::{
     AcmeDirectory, CertificateSettings, CertificateStatus, Certificates, GivenCertificate, LETS_ENCRYPT,
     OwnSettings, ShareChallenge, Vault, stored_certificates,

@@ -128,6 +128,8 @@ pub(crate) struct Order<'a> {
     pub(crate) directory: &'a str,
     /// The account key, in PEM. The authority finds or creates the account by it.
     pub(crate) account_key: &'a str,
+    /// Whether the account was registered with an external account binding.
+    pub(crate) is_bound: bool,
     pub(crate) name: &'a HostName,
     pub(crate) fixed_key: Option<&'a str>,
     pub(crate) by_http: bool,
@@ -152,11 +154,32 @@ impl Order<'_> {
         })
     }
 
-    async fn try_place(&self, client: &Client) -> Result<Issued, Failure> {
-        let account_key = PrivatePkcs8KeyDer::from_pem_slice(self.account_key.as_bytes())?;
-        let account_key = (Key::from_pkcs8_der(account_key.clone_key())?, account_key.into());
+    async fn account(&self, client: &Client) -> Result<Account, Failure> {
+        let key = PrivatePkcs8KeyDer::from_pem_slice(self.account_key.as_bytes())?;
+        let key = (Key::from_pkcs8_der(key.clone_key())?, key.into());
         let builder = Account::builder_with_http(Box::new(client.clone()));
-        let (account, _) = builder.create_from_key(account_key, self.directory.to_owned()).await?;
+        let directory = self.directory.to_owned();
+
+        let found = if self.is_bound {
+            builder.from_key(key, directory).await
+        } else {
+            builder.create_from_key(key, directory).await
+        };
+        match found {
+            Ok((account, _)) => Ok(account),
+            Err(instant_acme::Error::Api(problem))
+                if error_type(&problem) == Some("externalAccountRequired") =>
+            {
+                Err("the certificate authority requires external account binding; on a server or seed, \
+                     set --acme-eab-id and --acme-eab-key-file"
+                    .into())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn try_place(&self, client: &Client) -> Result<Issued, Failure> {
+        let account = self.account(client).await?;
 
         let (mut order, key) = match self.resume(&account).await? {
             Some(resumed) => resumed,

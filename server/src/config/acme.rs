@@ -1,9 +1,13 @@
 //! The flags for automatic certificates, shared by servers and seeds.
 
+use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 
 use clap::Args;
-use meetpoint_acme::{AcmeDirectory, HostName, LETS_ENCRYPT};
+use data_encoding::BASE64URL_NOPAD;
+use meetpoint_acme::{AccountBinding, AcmeDirectory, HostName, LETS_ENCRYPT};
+use meetpoint_io::text_file::read_secret;
 use meetpoint_proto::addr;
 use meetpoint_proto::seed::Host;
 
@@ -43,11 +47,36 @@ pub struct AcmeArgs {
     /// accept its terms of service.
     #[arg(long, env = "MEETPOINT_ACME_DIRECTORY", value_name = "URL|off", default_value = LETS_ENCRYPT)]
     pub acme_directory: AcmeDirectory,
+    /// Key ID for a certificate authority that requires external account binding, such as ZeroSSL.
+    #[arg(long, env = "MEETPOINT_ACME_EAB_ID", value_name = "ID", value_parser = key_id, requires = "acme_eab_key_file")]
+    pub acme_eab_id: Option<String>,
+    /// File containing the HMAC key that belongs to --acme-eab-id, in base64url format.
+    #[arg(long, env = "MEETPOINT_ACME_EAB_KEY_FILE", value_name = "FILE", requires = "acme_eab_id")]
+    pub acme_eab_key_file: Option<PathBuf>,
 }
 
 impl AcmeArgs {
     pub(crate) fn is_enabled(&self) -> bool {
         self.acme == Some(true)
+    }
+
+    /// Reads the credentials for external account binding, if they are configured.
+    pub(crate) fn read_binding(&self) -> Result<Option<AccountBinding>, ConfigError> {
+        let (Some(id), Some(path)) = (&self.acme_eab_id, &self.acme_eab_key_file) else { return Ok(None) };
+
+        let key = read_secret(path).and_then(|text| {
+            BASE64URL_NOPAD.decode(text.trim_end_matches('=').as_bytes()).map_err(|_| {
+                let reason = "expected only the HMAC key that the certificate authority issued, in base64url";
+                io::Error::new(ErrorKind::InvalidData, reason)
+            })
+        });
+        let key = key.map_err(|source| ConfigError::File {
+            flag: "--acme-eab-key-file",
+            path: path.clone(),
+            source,
+        })?;
+
+        Ok(Some(AccountBinding { id: id.clone(), key }))
     }
 }
 
@@ -102,6 +131,7 @@ impl ServeConfig {
     }
 
     pub(super) fn check_acme(&self) -> Result<(), ConfigError> {
+        self.acme.read_binding()?;
         if !self.acme.is_enabled() {
             return Ok(());
         }
@@ -134,6 +164,13 @@ fn public_ip(host: &Host) -> Option<HostName> {
         Host::Ip(ip) if addr::is_public(*ip) => Some((*ip).into()),
         _ => None,
     }
+}
+
+fn key_id(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err("expected visible ASCII characters");
+    }
+    Ok(text.to_owned())
 }
 
 fn domain_or_ip(text: &str) -> Result<HostName, String> {

@@ -72,6 +72,7 @@ pub(crate) fn settings(
 
     let mut settings = published.unwrap_or_default();
     settings.directory = config.acme.acme_directory.url().map(str::to_owned);
+    settings.binding = config.acme.read_binding().map_err(io::Error::other)?;
     settings.challenges = identity.automatic().challenges.clone();
     if config.tls.is_none() {
         settings.own = Some(OwnSettings {

@@ -51,6 +51,11 @@ impl Authority {
     }
 
     fn with_lifetime(lab: &Lab, tls_port: u16, lifetime_s: u64) -> Self {
+        Self::with_binding(lab, tls_port, lifetime_s, None)
+    }
+
+    /// With an HMAC key, the authority requires a binding to the external account `customer`.
+    fn with_binding(lab: &Lab, tls_port: u16, lifetime_s: u64, hmac_key: Option<&str>) -> Self {
         let (folder, ip) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
         let made = rcgen::generate_simple_self_signed([ip.clone(), AUTHORITY_NAME.to_owned()])
             .expect("a certificate");
@@ -58,6 +63,8 @@ impl Authority {
             "listenAddress": format!("{ip}:14000"), "managementListenAddress": format!("{ip}:15000"),
             "certificate": "pebble.pem", "privateKey": "pebble.key", "httpPort": 80, "tlsPort": tls_port,
             "certificateValidityPeriod": lifetime_s,
+            "externalAccountBindingRequired": hmac_key.is_some(),
+            "externalAccountMACKeys": hmac_key.map(|key| json!({ "customer": key })),
         }});
         let files = [
             ("pebble.pem", made.cert.pem()),

@@ -213,7 +213,8 @@ impl Shared {
                 ?alert,
                 times,
                 "client rejected the TLS certificate for TURN; browsers require a publicly trusted \
-                 certificate that matches the host in the `turns:` URL (see --tls-cert)"
+                 certificate that matches the host in the `turns:` URL (see --acme), and native WebRTC \
+                 apps may only trust some authorities (see --acme-directory)"
             );
         }
     }

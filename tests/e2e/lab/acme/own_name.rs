@@ -46,9 +46,13 @@ struct Rig {
 
 impl Rig {
     fn new(test: &str, lifetime_s: u64) -> Option<Self> {
+        Self::with_binding(test, lifetime_s, None)
+    }
+
+    fn with_binding(test: &str, lifetime_s: u64, hmac_key: Option<&str>) -> Option<Self> {
         let mut lab = lab_with(&["pebble", "socat"], test)?;
         Some(Self {
-            authority: Authority::with_lifetime(&lab, 443, lifetime_s),
+            authority: Authority::with_binding(&lab, 443, lifetime_s, hmac_key),
             runtime: tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime"),
             client: lab.node(NatKind::Open).expect("a host"),
             lab,
@@ -157,6 +161,30 @@ fn pins_and_allocations_survive_issuance_and_renewal() {
     });
     assert_eq!(rig.runtime.block_on(client.refresh()), None);
     rig.join(OWN_NAME, "renewed", &token);
+}
+
+#[test]
+fn a_bound_account_is_registered_once_and_renews_after_a_restart() {
+    let key = data_encoding::BASE64URL_NOPAD.encode(&[0xfb; 32]);
+    let Some(rig) = Rig::with_binding("a_bound_account_is_registered_once", 9, Some(&key)) else { return };
+    let file = rig.authority.file("hmac-key");
+    let unbound = format!("{PUBLIC} --acme");
+    let bound = format!("{unbound} --acme-eab-id customer --acme-eab-key-file {}", file.display());
+
+    let mut server = rig.serve(rig.lab.server(), "data", &unbound);
+    server.process.expect_log("set --acme-eab-id", STEP_TIMEOUT).unwrap();
+    server.process.terminate().unwrap();
+
+    std::fs::write(&file, format!("{key}\r\n")).unwrap();
+    let mut server = rig.serve(rig.lab.server(), "data", &bound);
+    rig.certificate(OWN);
+    server.process.terminate().unwrap();
+    assert!(!server.process.output().to_string().contains(&key));
+
+    // The authority would reject this key, so the renewal must use the stored account.
+    std::fs::write(&file, "d3Jvbmc=").unwrap();
+    let server = rig.serve(rig.lab.server(), "data", &bound);
+    server.process.expect_log("certificate issued", ORDER_TIMEOUT).unwrap();
 }
 
 #[test]
