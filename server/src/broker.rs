@@ -259,7 +259,7 @@ impl BrokerTask {
                 self.connections.remove(&conn);
                 Input::Closed { conn, cause }
             }
-            Request::Throttled(conn) => return self.member_reached(conn, Limit::MessageRate),
+            Request::LimitReached(conn, limit) => return self.member_reached(conn, limit),
             Request::SecretDiffers { source } => return self.secret_differs(source),
             Request::BadToken { cluster, node, source, fault } => {
                 self.right_refused(node, source, &cluster, &ServiceError::BadToken(fault));

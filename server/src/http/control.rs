@@ -47,7 +47,7 @@ use axum::http::header::{CONNECTION, HOST, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use hyper::upgrade::OnUpgrade;
-use meetpoint_broker::{ConnId, Disconnect, Input};
+use meetpoint_broker::{ConnId, Disconnect, Input, Limit};
 use meetpoint_proto::Code;
 use meetpoint_proto::addr;
 use meetpoint_proto::secret::channel::ChannelBinding;
@@ -134,9 +134,7 @@ trait Inbox {
     /// Reports a malformed or oversized frame.
     async fn invalid(&self, conn: ConnId, error: DecodeError) -> Result<(), Gone>;
     /// Reports that a node has exceeded its message rate.
-    async fn throttled(&self, conn: ConnId) {
-        debug!(conn = conn.0, "node exceeded its message rate; delaying its messages");
-    }
+    async fn throttled(&self, conn: ConnId);
 }
 
 impl Inbox for BrokerHandle {
@@ -157,7 +155,7 @@ impl Inbox for BrokerHandle {
 
     async fn throttled(&self, conn: ConnId) {
         // This only fails if the broker task has stopped.
-        let _ = self.report_throttled(conn).await;
+        let _ = self.report_limit(conn, Limit::MessageRate).await;
     }
 }
 

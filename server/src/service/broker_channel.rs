@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use meetpoint_broker::{Broker, ConnId, Disconnect, HolderOrder, Input, Site};
+use meetpoint_broker::{Broker, ConnId, Disconnect, HolderOrder, Input, Limit, Site};
 use meetpoint_proto::wire::{ClientMessage, DecodeError, PresenceRecord, ServerMessage};
 use meetpoint_proto::{ClusterName, NodeId};
 use tokio::sync::{broadcast, mpsc, oneshot};
@@ -115,7 +115,7 @@ pub(crate) enum Request {
         conn: ConnId,
         cause: Disconnect,
     },
-    Throttled(ConnId),
+    LimitReached(ConnId, Limit),
     SecretDiffers {
         source: SocketAddr,
     },
@@ -193,9 +193,9 @@ impl BrokerHandle {
         self.send(Request::Closed { conn, cause }).await
     }
 
-    /// Reports that a node has exceeded its message rate.
-    pub(crate) async fn report_throttled(&self, conn: ConnId) -> Result<(), Gone> {
-        self.send(Request::Throttled(conn)).await
+    /// Reports that a node has reached a limit that is enforced outside of the broker.
+    pub(crate) async fn report_limit(&self, conn: ConnId, limit: Limit) -> Result<(), Gone> {
+        self.send(Request::LimitReached(conn, limit)).await
     }
 
     /// A node did not prove a cluster secret of this server over its channel, and was refused.

@@ -14,6 +14,7 @@ use meetpoint_test_support::poll::{POLL_INTERVAL, poll};
 use super::relay_quota::Deployment;
 use crate::common::election::ElectionTimeout;
 
+mod behind_nat;
 mod slow_line;
 
 /// Starts one of the servers with the settings of `docker/server.env`. The first one becomes the

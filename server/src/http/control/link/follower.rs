@@ -14,14 +14,14 @@ mod keepalives;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_broker::{ConnId, Disconnect, KeepaliveTiming};
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{DecodeError, Refusal, ServerMessage, encode};
-use meetpoint_proto::{Code, NodeId, PresenceId};
+use meetpoint_proto::{Code, NodeId, PresenceId, addr};
 use meetpoint_raft::Channel;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -29,7 +29,10 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch}
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS, Up};
+use super::frames::{
+    self, Down, FrameWriter, HEARTBEAT_INTERVAL, HeldLimit, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS,
+    TAKES_REPORTS, Up,
+};
 use crate::http::control::secret_proof::Verdict;
 use crate::http::control::{EarlyRequest, Inbox};
 use crate::service::broker_channel::{Connection, Gone, MAX_WAITING_MESSAGES, Outgoing, queue};
@@ -54,6 +57,8 @@ const NEEDED_HEAD_START: Duration = Duration::from_millis(250);
 const MAX_SLOW_TIME: Duration = Duration::from_secs(10);
 /// How long connections are held without a link. A server begins to serve alone sooner, unless it can't.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(10);
+/// The length of a DNS name with a port.
+const MAX_HOST_LEN: usize = 253 + ":65535".len();
 
 /// The control connections that this server holds. Clones share their state.
 #[derive(Clone, Default)]
@@ -76,6 +81,8 @@ struct State {
     proving: BTreeMap<u64, oneshot::Sender<Result<Verdict, String>>>,
     /// The leader has said that many nodes are joining.
     is_crowded: bool,
+    /// The leader has sent [`TAKES_REPORTS`] on the present link.
+    takes_reports: bool,
     /// Whether a link has ended, and the next one has not resumed all connections yet.
     is_resuming: bool,
     /// When the last frame of the present link came.
@@ -274,6 +281,7 @@ impl HeldConnections {
                             state.resumable.range((node, 0)..=(node, u64::MAX)).copied().collect();
                         conns.into_iter().for_each(|(_, id)| self.need(state, id));
                     }
+                    Down::Close { id: TAKES_REPORTS } => state.takes_reports = true,
                     Down::Close { id } if let Some(held) = state.held.get_mut(&id) => held.close(),
                     Down::KeepAlive { id, ping_after_ms, close_after_ms, rtt } => {
                         state.keep_alive(id, KeepaliveTiming { ping_after_ms, close_after_ms }, rtt);
@@ -347,6 +355,25 @@ impl HeldConnections {
         Ok(Connection { id: ConnId(id), outbound, too_slow })
     }
 
+    /// Reports the `Host` header of a node's request, which can confirm the address of a seed.
+    pub(super) async fn report_arrival(&self, source: IpAddr, host: &str) {
+        if addr::is_public(source) && host.len() <= MAX_HOST_LEN {
+            self.report(Up::Arrived { source, host: host.to_owned() }).await;
+        }
+    }
+
+    /// Sends a message that leaders of earlier releases cannot decode, unless the leader is one.
+    async fn report(&self, message: Up) {
+        let link = {
+            let state = self.state.lock();
+            if !state.takes_reports {
+                return;
+            }
+            self.link.borrow().clone()
+        };
+        send_on(link, message).await;
+    }
+
     /// Forgets a connection that has ended, and tells the leader.
     pub(super) async fn closed(&self, ConnId(id): ConnId, cause: Disconnect) {
         let held = {
@@ -355,7 +382,11 @@ impl HeldConnections {
             state.unmute(id);
             state.held.remove(&id)
         };
-        let Some(Held { link, keepalive, .. }) = held else { return };
+        let Some(Held { link, keepalive, too_slow, .. }) = held else { return };
+
+        if too_slow.is_cancelled() {
+            self.report(Up::LimitReached { id, limit: HeldLimit::SendQueue }).await;
+        }
 
         // The leader takes `Closed` alone for an exit. Only one that delegates pings knows `Silent`.
         if cause != Disconnect::Exited && keepalive.is_some() {
@@ -403,6 +434,10 @@ impl Inbox for HeldConnections {
         };
         self.pass_on(id, message).await
     }
+
+    async fn throttled(&self, ConnId(id): ConnId) {
+        self.report(Up::LimitReached { id, limit: HeldLimit::MessageRate }).await;
+    }
 }
 
 /// Ends the present link when it is dropped: members wait for the next one, and all other connections are closed.
@@ -415,6 +450,7 @@ impl Drop for Detach<'_> {
         state.proving.clear();
         state.resumable.clear();
         state.is_crowded = false;
+        state.takes_reports = false;
         state.is_resuming = true;
         state.leader_heard = None;
         state.muted.clear();

@@ -9,7 +9,7 @@
 //! can silently drop one connection between two servers while the others keep working.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::rate::TokenBucket;
@@ -26,6 +26,9 @@ use crate::http::control::secret_proof::Verdict;
 /// A holding server that takes the broker's orders begins by closing this connection, which never exists. A leader of an earlier release
 /// ignores that, whereas an unknown variant would break the link.
 pub(super) const TAKES_ORDERS: u64 = u64::MAX;
+
+/// A leader that accepts [`Up::Arrived`] and [`Up::LimitReached`] announces that in the same way.
+pub(super) const TAKES_REPORTS: u64 = u64::MAX;
 
 /// The most messages in one frame.
 pub(super) const MAX_BATCH: usize = 512;
@@ -124,6 +127,23 @@ pub(super) enum Up {
     Silent {
         id: u64,
     },
+    /// A node has sent a request with this `Host` header. Only after [`TAKES_REPORTS`].
+    Arrived {
+        source: IpAddr,
+        host: String,
+    },
+    /// The holding server has enforced a limit. Only after [`TAKES_REPORTS`].
+    LimitReached {
+        id: u64,
+        limit: HeldLimit,
+    },
+}
+
+/// The limits that a holding server enforces itself.
+#[derive(Serialize, Deserialize)]
+pub(super) enum HeldLimit {
+    MessageRate,
+    SendQueue,
 }
 
 /// A message of the leader.

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use meetpoint_broker::{Broker, ConnId, Disconnect, HolderOrder, HolderReport, Input, KeepaliveTiming, Site};
+use meetpoint_broker::{
+    Broker, ConnId, Disconnect, HolderOrder, HolderReport, Input, KeepaliveTiming, Limit, Site,
+};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{DecodeError, ServerMessage, encode};
@@ -24,7 +26,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::ControlLink;
-use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS, Up};
+use super::frames::{
+    self, Down, FrameWriter, HEARTBEAT_INTERVAL, HeldLimit, MAX_BATCH, SHARED_SLOTS, TAKES_ORDERS,
+    TAKES_REPORTS, Up,
+};
 use crate::http::App;
 use crate::http::control::join_limiter::JoinPermit;
 use crate::http::control::{Inbox as _, admit, secret_proof};
@@ -183,6 +188,14 @@ impl Link {
             Up::Silent { id } if let Some(conn) = conns.get(&id) => {
                 self.report(*conn, HolderReport::Silent).await?;
             }
+            Up::Arrived { source, host } => self.app.links.linker.note_arrival(source, &host).await,
+            Up::LimitReached { id, limit } if let Some(conn) = conns.get(&id) => {
+                let limit = match limit {
+                    HeldLimit::MessageRate => Limit::MessageRate,
+                    HeldLimit::SendQueue => Limit::SendQueue,
+                };
+                broker.report_limit(*conn, limit).await?;
+            }
             Up::Closed { id: TAKES_ORDERS } => self.takes_orders.store(true, Ordering::Relaxed),
             Up::Closed { id } if let Some(conn) = conns.get(&id).copied() => {
                 self.joining.lock().remove(&id);
@@ -195,7 +208,8 @@ impl Link {
             | Up::Malformed { .. }
             | Up::Closed { .. }
             | Up::RoundTrip { .. }
-            | Up::Silent { .. } => {}
+            | Up::Silent { .. }
+            | Up::LimitReached { .. } => {}
         }
         Ok(())
     }
@@ -261,6 +275,7 @@ impl Link {
     ) -> io::Result<()> {
         let (mut outputs, mut batch, mut shared) = (Vec::new(), Vec::new(), SharedTexts::default());
         let (mut awaited, mut is_crowded) = (self.app.broker.awaited(), false);
+        batch.push(Down::Close { id: TAKES_REPORTS });
         batch.extend(all_awaited(&self.app).await?);
         writer.send(&mut batch).await?;
         loop {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{ConnectInfo, State};
-use axum::http::header::CONNECTION;
+use axum::http::header::{CONNECTION, HOST};
 use axum::http::{HeaderMap, HeaderValue, Request, StatusCode};
 use axum::middleware::{from_fn, from_fn_with_state, map_response};
 use axum::response::{IntoResponse as _, Response};
@@ -165,6 +165,11 @@ async fn upgrade(
         Some(verdict) => verdict.into_headers()?,
         None => HeaderMap::new(),
     };
+
+    if let Some(host) = headers.get(HOST).and_then(|host| host.to_str().ok()) {
+        held.report_arrival(source.ip(), host).await;
+    }
+
     let preamble = Preamble::parse(&upgrade.uri, &headers, binding);
     let (response, pending) = upgrade.accept(proof);
     tasks.spawn(

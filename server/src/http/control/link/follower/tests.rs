@@ -5,7 +5,7 @@ use tokio::task::JoinHandle;
 
 use super::*;
 
-pub(super) const SOURCE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
+pub(super) const SOURCE: SocketAddr = SocketAddr::new(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
 
 /// Starts a link, and returns the leader's end.
 pub(super) async fn link(held: &HeldConnections) -> (Channel<DuplexStream>, JoinHandle<io::Error>) {
@@ -155,4 +155,41 @@ async fn a_node_that_does_not_read_is_cut_off_alone() {
     leader.send(&vec![Down::Shared { id: other.id.0, slot: 3 }]).await.unwrap();
     assert!(matches!(other.outbound.recv().await, Some(Outgoing::Frame(text)) if &*text == "for all"));
     assert!(slow.too_slow.is_cancelled() && !other.too_slow.is_cancelled());
+}
+
+#[tokio::test(start_paused = true)]
+async fn limits_are_only_reported_to_a_leader_that_can_decode_them() {
+    let held = HeldConnections::default();
+
+    for takes_reports in [true, false] {
+        let (mut leader, task) = link(&held).await;
+        let member = held.open(SOURCE, false).await.unwrap();
+
+        let announcement = takes_reports.then_some(Down::Close { id: TAKES_REPORTS });
+        let flood = std::iter::repeat_with(|| Down::Text { id: member.id.0, text: String::new() });
+        let batch: Vec<_> = announcement.into_iter().chain(flood.take(100 * MAX_WAITING_MESSAGES)).collect();
+        leader.send(&batch).await.unwrap();
+        member.too_slow.cancelled().await;
+
+        held.throttled(member.id).await;
+        held.closed(member.id, Disconnect::Unknown).await;
+
+        let mut received: Vec<Up> = Vec::new();
+        while !matches!(received.last(), Some(Up::Closed { .. })) {
+            received.extend(leader.receive::<Vec<Up>>().await.unwrap());
+        }
+        match received[..] {
+            [
+                Up::Open { .. },
+                Up::LimitReached { limit: HeldLimit::MessageRate, .. },
+                Up::LimitReached { limit: HeldLimit::SendQueue, .. },
+                Up::Closed { .. },
+            ] => assert!(takes_reports),
+            [Up::Open { .. }, Up::Closed { .. }] => assert!(!takes_reports),
+            _ => panic!("unexpected messages"),
+        }
+
+        drop(leader);
+        task.await.unwrap();
+    }
 }
