@@ -36,7 +36,7 @@ commands!("publish", publishing: publish);
 commands!("reach", reach: forward, link, offer, offers, pipe, proxy, send, ssh_config, up);
 
 #[cfg(feature = "reach")]
-pub(crate) use reach::restart as restart_service;
+pub(crate) use reach::{restart as restart_service, saved_trace_variables};
 
 /// Returns `false`, because only `meetpoint up` can restart itself.
 #[cfg(not(feature = "reach"))]

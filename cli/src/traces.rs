@@ -10,6 +10,7 @@
 mod collector;
 mod otlp;
 mod tls;
+mod variables;
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -20,11 +21,12 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::resource::TelemetryResourceDetector;
-use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
+use opentelemetry_sdk::trace::{BatchSpanProcessor, SdkTracerProvider, SpanData, SpanExporter};
 use percent_encoding::percent_decode_str;
 use tokio::runtime::{self, Runtime};
 
 use self::collector::Collector;
+pub(crate) use self::variables::Variables;
 use crate::args::{Command, MemberArgs, MemberCommand};
 
 /// How long the program's exit waits for the last spans to leave.
@@ -35,12 +37,18 @@ pub(crate) struct Traces(SdkTracerProvider);
 
 impl Traces {
     /// Starts the export, if there is a collector.
-    pub(crate) fn start(command: &Command) -> Option<Self> {
-        let exporter = Exporter::for_command(command).unwrap_or_else(|error| {
+    pub(crate) fn start(command: &Command, variables: &Variables) -> Option<Self> {
+        let exporter = Exporter::for_command(command, variables).unwrap_or_else(|error| {
             tracing::warn!(error, "trace export is disabled");
             None
         })?;
-        let provider = SdkTracerProvider::builder().with_batch_exporter(exporter).build();
+
+        let processor =
+            BatchSpanProcessor::builder(exporter).with_batch_config(variables.batch_config()).build();
+        let provider = SdkTracerProvider::builder()
+            .with_span_processor(processor)
+            .with_sampler(variables.sampler())
+            .build();
         global::set_tracer_provider(provider.clone());
         global::set_text_map_propagator(TraceContextPropagator::new());
         Some(Self(provider))
@@ -68,8 +76,8 @@ struct Exporter {
 }
 
 impl Exporter {
-    fn for_command(command: &Command) -> Result<Option<Self>, String> {
-        let Some(collector) = Collector::named_by(|name| std::env::var(name).ok())? else { return Ok(None) };
+    fn for_command(command: &Command, variables: &Variables) -> Result<Option<Self>, String> {
+        let Some(collector) = Collector::named_by(|name| variables.get(name))? else { return Ok(None) };
         let runtime = runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| error.to_string())?;
         let is_sealed = declared_cluster_type(command) == Some(ClusterNetwork::Private);
@@ -77,7 +85,7 @@ impl Exporter {
         Ok(Some(Self {
             collector,
             is_sealed,
-            resource: resource(service, |name| std::env::var(name).ok()),
+            resource: resource(service, |name| variables.get(name)),
             runtime,
             is_failing: false.into(),
         }))

@@ -57,6 +57,7 @@ pub(crate) use manage::{link, offer, restart};
 pub(crate) use pipe::pipe;
 pub(crate) use proxy::proxy;
 pub(crate) use send::send;
+pub(crate) use service::variables::saved_trace_variables;
 pub(crate) use ssh_config::ssh_config;
 pub(crate) use up::up;
 

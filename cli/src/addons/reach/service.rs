@@ -1,11 +1,10 @@
 //! `meetpoint up --install`: a service that runs the same command from now on, also after a reboot.
 
-pub(super) mod proxy;
+pub(super) mod variables;
 
 use std::path::{Path, absolute};
 use std::time::Duration;
 
-use meetpoint_io::proxy::Variables;
 use tokio::time::{sleep, timeout};
 
 use super::local::Client;
@@ -40,7 +39,7 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
     let program = program::path()?;
     #[cfg(unix)]
     crate::service::warn_of_owner(&program);
-    proxy::store(&Variables::of_process())?;
+    variables::save()?;
     manager.install(&program, words(args)?)?;
     let joined = async {
         while Client::id_of(&login, name).await.is_none() {
@@ -65,7 +64,7 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
 /// Stops and removes the service.
 pub(super) fn uninstall() -> Result<(), Failure> {
     remove(&*manager()?)?;
-    proxy::store(&Variables::default())
+    variables::remove()
 }
 
 /// Whether the process with these flags is the service.

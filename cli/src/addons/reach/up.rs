@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::connections::Connections;
 use super::control_socket::ControlSocket;
-use super::key::own_key;
+use super::key::{own_key, record_name};
 use super::local::Client;
 use super::manager::Manager;
 use super::offer_table::OfferTable;
@@ -57,7 +57,7 @@ pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
     }
     allow_many_connections();
     if args.keep_trying {
-        service::proxy::restore();
+        service::variables::restore_proxy();
     }
     let mut stop = Stop::with_terminal()?;
     let mut last_wait = None;
@@ -169,11 +169,11 @@ async fn stay(
         tracing::warn!(%error, "failed to open control socket; other commands will join as separate nodes");
         None
     });
-    follow_name(&node, table, &connections);
+    follow_name(args, &node, table, &connections);
     let heard = |event: &Event| {
         connections.heard(event);
         if matches!(event, Event::Joined { .. } | Event::Missed(_)) {
-            follow_name(&node, table, &connections);
+            follow_name(args, &node, table, &connections);
             if let Err(failure) = known_servers::store(&login, node.known_servers()) {
                 tracing::warn!(error = failure.message(), "failed to save the cluster's server list");
             }
@@ -207,8 +207,15 @@ fn publisher(args: &UpArgs, table: &Arc<OfferTable>) -> Result<Arc<Publisher>, F
 }
 
 /// Takes the name that the operator has given this machine, if that has changed.
-fn follow_name(node: &Node, table: &OfferTable, connections: &Connections) {
+fn follow_name(args: &UpArgs, node: &Node, table: &OfferTable, connections: &Connections) {
     let name = node.current_name();
+    if args.key.is_none()
+        && !args.pass.is_set()
+        && let Err(error) = record_name(args.name(), &name)
+    {
+        tracing::warn!(%error, "failed to save the machine's new name");
+    }
+
     if table.set_name(&name) {
         connections.forget_all();
         output::warn(format_args!("the operator renamed this machine to {name}"));

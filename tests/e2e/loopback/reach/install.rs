@@ -1,16 +1,43 @@
 //! `meetpoint up --install`.
 
+use std::io::Read as _;
+use std::net::TcpStream;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use meetpoint_lab::Process;
 use meetpoint_test_support::binary::{STEP_TIMEOUT, meetpoint};
 use meetpoint_test_support::poll::wait_until;
 use nix::unistd::Uid;
 
-use super::{Cluster, NOBODY, backwards, serve};
+use super::{Cluster, NOBODY, backwards, run, serve};
+
+const SERVICE_NAME: &str = "installed-service";
+
+/// Whether the collector has received spans of the service.
+static HAS_EXPORTED: AtomicBool = AtomicBool::new(false);
+
+fn collect(mut stream: TcpStream) {
+    let mut request = Vec::new();
+    let mut buffer = [0; 4096];
+
+    while let Ok(len @ 1..) = stream.read(&mut buffer) {
+        request.extend(&buffer[..len]);
+        HAS_EXPORTED.fetch_or(String::from_utf8_lossy(&request).contains(SERVICE_NAME), Relaxed);
+    }
+}
+
+/// Checks that the service exports its spans as the installing shell specified.
+fn expect_spans(cluster: &Cluster, collector: &str, service: &Process) {
+    let mut pipe = cluster.command_at("laptop", &["pipe", "home:back"]);
+    pipe.env("OTEL_EXPORTER_OTLP_ENDPOINT", collector);
+    assert_eq!(run(pipe, b"ab").stdout, b"ba");
+
+    wait_until(|| HAS_EXPORTED.load(Relaxed), || service.output().to_string());
+}
 
 /// Creates a stub program of this name that records its calls.
 fn noting(folder: &Path, name: &str) {
@@ -37,6 +64,7 @@ fn the_installed_service_runs_the_same_command() {
         }
         command.env_clear().env("HOME", home.path()).env("PATH", &path).current_dir(home.path());
     };
+    let collector = format!("http://127.0.0.1:{}", serve(collect));
     let install = |more: &[&str]| {
         let mut command = Command::new(meetpoint());
         command.args([
@@ -50,6 +78,7 @@ fn the_installed_service_runs_the_same_command() {
             "--install",
         ]);
         as_user(command.args(more));
+        command.env("OTEL_EXPORTER_OTLP_ENDPOINT", &collector).env("OTEL_SERVICE_NAME", SERVICE_NAME);
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs")
     };
     let refused = install(&["--join-token", &cluster.server.join_token()]);
@@ -80,6 +109,9 @@ fn the_installed_service_runs_the_same_command() {
         .unwrap_or_else(|error| panic!("{error}"));
     let installed = installing.wait_with_output().expect("it ends");
     assert!(installed.status.success() && installed.stderr.is_empty(), "it has seen the service join");
+
+    expect_spans(&cluster, &collector, &up);
+
     // The service is refused, since the name belongs to the first key, but keeps running: systemd would restart it every few seconds.
     let mut refused = service(Some("another.key"));
     refused

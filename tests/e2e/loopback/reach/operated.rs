@@ -144,5 +144,12 @@ fn a_renamed_machine_keeps_its_connections_and_its_new_name() {
     let again = || cluster.command_at("laptop", &["up", "--name", "laptop"]);
     expect(said(again()), 3, "already running");
     laptop.terminate().expect("it ends");
-    expect_line(&mut Process::spawn("laptop", &mut again()).expect("it starts"), "work offers nothing");
+
+    // The old and the new name select the same key.
+    for name in ["work", "laptop", "Work"] {
+        let mut command = cluster.command_at("laptop", &["up", "--name", name]);
+        let mut up = Process::spawn("laptop", &mut command).expect("it starts");
+        expect_line(&mut up, "work offers nothing");
+        up.terminate().expect("it ends");
+    }
 }
