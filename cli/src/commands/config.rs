@@ -29,7 +29,19 @@ pub(crate) async fn config(args: ConfigArgs, layered: &Layered) -> Result<(), Fa
 }
 
 async fn explain(command: ExplainedCommand, json: bool, layered: &Layered) -> Result<(), Failure> {
-    let settings = sorted(layered);
+    let mut settings = sorted(layered);
+    if let ExplainedCommand::Serve(args) = &command
+        && args.dev
+    {
+        for (name, values) in serve::dev::preset(&args.serve, &layered.settings) {
+            let Some(setting) = settings.iter_mut().find(|setting| setting.name == name) else { continue };
+            if setting.origin == Origin::Default {
+                setting.origin = Origin::Preset("--dev");
+            }
+            setting.values = values;
+        }
+    }
+
     let printed = if json {
         output::print(Value::Array(settings.iter().map(object).collect()))
     } else {
@@ -82,6 +94,7 @@ fn origin(setting: &Setting) -> String {
         Origin::Flag => "flag".to_owned(),
         Origin::Environment => "environment".to_owned(),
         Origin::File(path) => path.display().to_string(),
+        Origin::Preset(flag) => (*flag).to_owned(),
         Origin::Default if setting.values.is_empty() => "-".to_owned(),
         Origin::Default => "default".to_owned(),
     }

@@ -17,7 +17,7 @@ use crate::os::scratch::Scratch;
 use printed::TokenFiles;
 
 mod announce;
-mod dev;
+pub(crate) mod dev;
 #[cfg(feature = "replication")]
 mod discover;
 mod printed;

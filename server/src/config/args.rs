@@ -459,7 +459,7 @@ pub(crate) fn socket(text: &str) -> Result<SocketAddr, String> {
             Some((host, _)) if ip(host).is_err() => "the host is not an IP address; ",
             _ => "",
         };
-        format!("{cause}expected IP:PORT, for example 0.0.0.0:8080 or [::]:8080")
+        format!("{cause}expected IP:PORT, for example 0.0.0.0:PORT or [::]:PORT")
     })
 }
 

@@ -102,6 +102,8 @@ pub enum Origin {
     Environment,
     /// The file of `--config`.
     File(PathBuf),
+    /// Another flag, which is a preset of several settings.
+    Preset(&'static str),
     /// Nowhere: the default is in use.
     Default,
 }

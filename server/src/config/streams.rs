@@ -25,7 +25,7 @@ impl std::str::FromStr for StreamAddr {
             _ => text
                 .parse()
                 .map(Self::At)
-                .map_err(|_| "expected IP:PORT or `off`, for example 0.0.0.0:5349 or [::]:5349".to_owned()),
+                .map_err(|_| "expected IP:PORT or `off`, for example 0.0.0.0:PORT or [::]:PORT".to_owned()),
         }
     }
 }

@@ -66,6 +66,30 @@ pub(super) fn apply(args: &mut ServeArgs, settings: &[Setting]) -> Result<(), Fa
     Ok(())
 }
 
+/// Returns the settings that the preset changes, with their values.
+pub(crate) fn preset(args: &ServeArgs, settings: &[Setting]) -> Vec<(&'static str, Vec<String>)> {
+    fn shown(values: impl IntoIterator<Item: ToString>) -> Vec<String> {
+        values.into_iter().map(|value| value.to_string()).collect()
+    }
+
+    // The caller reports conflicts when it validates the settings.
+    let mut args = args.clone();
+    if apply(&mut args, settings).is_err() {
+        return Vec::new();
+    }
+
+    vec![
+        ("allow-origin", shown(args.access.allowed_origins)),
+        ("cluster-network-type", shown(args.cluster.cluster_network_type)),
+        ("data", shown(["a temporary directory"])),
+        ("drain-timeout", shown([format!("{}s", args.drain_timeout.as_secs())])),
+        ("http", shown(args.listen.http)),
+        ("open-join", shown([args.access.open_join])),
+        ("stun", shown(args.listen.stun)),
+        ("stun-alt-port", shown([args.listen.stun_alt_port])),
+    ]
+}
+
 /// Returns the same key at each start, because running nodes reject a cluster with another key.
 ///
 /// It cannot be a constant, because anyone could then sign certificates that those nodes accept.

@@ -47,6 +47,7 @@ fn a_flag_takes_precedence_over_the_file() {
             Origin::Flag => "flag",
             Origin::Environment => "environment",
             Origin::File(_) => "file",
+            Origin::Preset(flag) => flag,
             Origin::Default => "default",
         };
         (origin, setting.values.join(" "))

@@ -123,6 +123,24 @@ fn deployment_settings_are_rejected_from_every_source() {
 }
 
 #[test]
+fn config_explain_lists_the_values_of_the_preset() {
+    let home = tempfile::tempdir().unwrap();
+    let explain = ["config", "explain", "--json", "serve", "--dev", "--http=127.0.0.1:0"];
+    let settings: Vec<serde_json::Value> =
+        serde_json::from_str(&succeeds(isolated(home.path()).args(explain))).unwrap();
+
+    for (flag, value, origin) in [
+        ("--open-join", "true", "--dev"),
+        ("--cluster-network-type", "PRIVATE", "--dev"),
+        ("--stun", "127.0.0.1:0", "--dev"),
+        ("--http", "127.0.0.1:0", "flag"),
+    ] {
+        let setting = settings.iter().find(|setting| setting["flag"] == flag).unwrap();
+        assert!(setting["values"][0] == value && setting["origin"] == origin, "{setting}");
+    }
+}
+
+#[test]
 fn a_reload_cannot_add_deployment_settings() {
     let home = TempDir::new().unwrap();
     let file = home.path().join("dev.toml");
