@@ -4,7 +4,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let token = std::env::var("JOIN_TOKEN")?;
+    let token = std::env::var("JOIN_TOKEN").map_err(|_| "JOIN_TOKEN is not set")?;
     let builder = meetpoint::Node::builder("https://127.0.0.1:8080");
     let node = builder.name("alice").join_token(token).start().await?;
 
