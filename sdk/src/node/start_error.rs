@@ -50,7 +50,7 @@ pub enum StartError {
     #[error(transparent)]
     Server(#[from] ServerError),
     /// The node name is missing or invalid.
-    #[error("invalid node name: {0}")]
+    #[error("invalid node name: {0}; set `name` to the name by which peers find this node")]
     Name(NameError),
     /// The cluster name is invalid.
     #[error("invalid cluster name: {0}")]

@@ -31,7 +31,7 @@ const MAX_BLOCKS_NOT_RUN: usize = 2;
 /// documentation addresses as public. The token is the one that the first start wrote, the fingerprint the one that each start prints,
 /// and the binary the one under test. The container's server runs here as a process: `tests/scripts/docker` runs Docker's lines in a real engine.
 const PLACEHOLDERS: [(&str, &str); 8] = [
-    ("docker compose --file docker/compose.yaml up --detach", "meetpoint serve"),
+    ("docker compose --file docker/compose.yaml up --detach --wait", "meetpoint serve"),
     ("docker cp meetpoint:/data/", "tar -cf - "),
     ("-token - |", "-token |"),
     ("cargo example ", "examples/"),
