@@ -10,7 +10,7 @@
 #
 # Start the server. This builds the `meetpoint` image, unless you have already built or loaded it:
 #
-#   docker compose --file docker/compose.yaml up --detach
+#   docker compose --file docker/compose.yaml up --detach --wait
 #
 # If the image exists, you can also start the server without Compose:
 #
