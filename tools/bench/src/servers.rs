@@ -35,11 +35,10 @@ const SECRET: &str = "a secret of the benchmark alone";
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The flags that coturn's documentation advises for production, with time-limited credentials and no logging.
-pub const COTURN_FLAGS: [&str; 15] = [
+pub const COTURN_FLAGS: [&str; 14] = [
     "-n",
     "--no-cli",
     "--no-tls",
-    "--no-dtls",
     "--no-software-attribute",
     "--no-rfc5780",
     "--response-origin-only-with-rfc5780",
