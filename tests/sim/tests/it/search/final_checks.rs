@@ -18,7 +18,7 @@ const MAX_BUSY_PERIODS: usize = 6;
 /// The server only lists all members up to this number.
 const MAX_ANNOUNCED_PEERS: usize = 100;
 const IDLE_PERIOD: Duration = Duration::from_secs(60);
-/// About twice the highest rate in docs/reference/performance.md.
+/// About twice the highest rate that `meetpoint-bench forgetful` reports.
 const MAX_IDLE_BYTES_PER_S: u64 = 400;
 
 pub(super) async fn run(stage: &Arc<Stage>) {
