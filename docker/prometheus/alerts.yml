@@ -78,7 +78,7 @@ groups:
         # Certificates for IP addresses last less than a week. The server's warnings take that into account.
         expr: >-
           meetpoint_certificate_not_after_seconds - time() < 14 * 86400
-          and on (job, instance) meetpoint_warnings{code=~"certificate_(ends|ended|order)"} > 0
+          and on (job, instance) meetpoint_warnings{code=~"certificate_ends|certificate_ended|certificate_order"} > 0
         labels: { severity: warning }
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
