@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use opentelemetry_sdk::trace::{BatchConfig, BatchConfigBuilder, Sampler};
 
-/// The variables whose names start with `OTEL_`.
+/// The environment variables with the prefix `OTEL_`.
 pub(crate) struct Variables(pub(crate) BTreeMap<String, String>);
 
 impl Variables {

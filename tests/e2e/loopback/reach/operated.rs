@@ -152,4 +152,13 @@ fn a_renamed_machine_keeps_its_connections_and_its_new_name() {
         expect_line(&mut up, "work offers nothing");
         up.terminate().expect("it ends");
     }
+
+    // A second rename does not lock out a service that was installed under the first new name.
+    expect(cluster.operate(&["nodes", "rename", "work", "desk"]), 0, "renamed work to desk");
+    for name in ["work", "work", "desk"] {
+        let mut command = cluster.command_at("laptop", &["up", "--name", name]);
+        let mut up = Process::spawn("laptop", &mut command).expect("it starts");
+        expect_line(&mut up, "desk offers nothing");
+        up.terminate().expect("it ends");
+    }
 }
