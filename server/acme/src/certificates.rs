@@ -12,14 +12,13 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use rcgen::KeyPair;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use tokio::sync::{Notify, OnceCell, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
-use crate::account::{self, AccountBinding};
+use crate::account::{AccountBinding, AccountKey};
 use crate::challenges::{Challenges, is_validation};
 use crate::name::HostName;
 use crate::order::{Issued, Order, OrderError, OrderErrorKind, PendingOrder};
@@ -127,8 +126,7 @@ pub struct CertificateStatus {
 pub struct Certificates {
     settings: CertificateSettings,
     vault: Box<dyn Vault>,
-    /// The ACME account key, in PEM.
-    account_key: OnceCell<String>,
+    account_key: AccountKey,
     plan: Mutex<Plan>,
     keys: Mutex<HashMap<HostName, Arc<CertifiedKey>>>,
     names: Mutex<Names>,
@@ -144,9 +142,7 @@ impl Certificates {
         stored: Vec<(String, String)>,
         vault: Box<dyn Vault>,
     ) -> Arc<Self> {
-        let account_entry = account::vault_entry(settings.binding.as_ref());
-        let account_key = stored.iter().find(|(name, _)| *name == account_entry).map(|(_, key)| key.clone());
-        let account_key = OnceCell::new_with(account_key.filter(|key| KeyPair::from_pem(key).is_ok()));
+        let account_key = AccountKey::new(settings.binding.clone(), &stored);
 
         let own_key = settings.own.as_ref().map(|own| own.key.as_str());
         let mut plan = Plan::new(settings.directory.clone());
@@ -334,12 +330,7 @@ impl Certificates {
         pending: Option<PendingOrder>,
     ) -> Result<Issued, OrderError> {
         let directory = self.settings.directory.as_deref().unwrap_or_default();
-        let account_key = self.account_key.get_or_try_init(async || {
-            let binding = self.settings.binding.as_ref();
-            let key = account::create_key(directory, binding).await.map_err(|error| error.to_string())?;
-            let saved = self.vault.save(&account::vault_entry(binding), Some(key.clone())).await;
-            saved.map(|()| key).map_err(|error| format!("failed to store the ACME account key: {error}"))
-        });
+        let account_key = self.account_key.get(directory, &*self.vault).await?;
         let replaces = self.plan.lock().issued(name).and_then(|issued| x509::identifier(&issued.chain));
         let own = self.own(name);
         let store = |order| -> BoxFuture<'_, ()> {
@@ -349,7 +340,7 @@ impl Certificates {
         let order = Order {
             directory,
             is_bound: self.settings.binding.is_some(),
-            account_key: account_key.await?,
+            account_key,
             name,
             fixed_key: own.map(|own| own.key.as_str()),
             challenges: self.challenges(),
