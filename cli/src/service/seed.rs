@@ -28,13 +28,21 @@ pub(crate) fn install(mut args: SeedArgs, settings: &[Setting]) -> Result<(), Fa
     if given().all(|setting| setting.name != "data") {
         args.data = config_dir::folder().ok_or_else(config_dir::missing)?.join("seed");
     }
-    let data = absolute(&args.data).map_err(Failure::failed)?;
-    let mut words = vec!["seed".to_owned(), format!("--data={}", data.display())];
-    for Setting { name, values, .. } in
-        given().filter(|setting| !["data", "install"].contains(&&*setting.name))
-    {
-        words.extend(values.iter().map(|value| format!("--{name}={value}")));
+
+    // The service has another working directory.
+    let paths = [("data", Some(&args.data)), ("acme-eab-key-file", args.acme.acme_eab_key_file.as_ref())];
+    let mut words = vec!["seed".to_owned()];
+    for (name, path) in paths {
+        if let Some(path) = path {
+            words.push(format!("--{name}={}", absolute(path).map_err(Failure::failed)?.display()));
+        }
     }
+    for Setting { name, values, .. } in given() {
+        if name != "install" && paths.iter().all(|(flag, _)| flag != name) {
+            words.extend(values.iter().map(|value| format!("--{name}={value}")));
+        }
+    }
+
     Seed::check(&args).map_err(Failure::not_started)?;
     // A seed that runs has locked its data directory.
     manager.uninstall()?;

@@ -115,7 +115,9 @@ fn the_install_line_makes_a_service_of_the_seed() {
         command.env("HOME", user.path()).env("PATH", format!("{}:/usr/bin:/bin", user.path().display()));
         command
     };
-    let line = format!("{} --http [::]:8443", made["install"].as_str().expect("a line"));
+    std::fs::write(user.path().join("hmac-key"), "c2VjcmV0").unwrap();
+    let flags = "--http [::]:8443 --acme-eab-id customer --acme-eab-key-file hmac-key";
+    let line = format!("{} {flags}", made["install"].as_str().expect("a line"));
     rented.run_in(|| succeeds(&mut as_user(&line))).expect("the machine");
     let unit = std::fs::read_to_string(user.path().join(".config/systemd/user/meetpoint-seed.service"))
         .expect("a unit");
