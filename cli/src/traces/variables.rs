@@ -38,17 +38,20 @@ impl Variables {
     }
 
     pub(super) fn sampler(&self) -> Sampler {
-        let name = self.get("OTEL_TRACES_SAMPLER").unwrap_or_default();
-        let ratio = Sampler::TraceIdRatioBased(self.number("OTEL_TRACES_SAMPLER_ARG").unwrap_or(1.0));
+        let ratio = || Sampler::TraceIdRatioBased(self.number("OTEL_TRACES_SAMPLER_ARG").unwrap_or(1.0));
+        let parent_based = |root| Sampler::ParentBased(Box::new(root));
 
-        match name.as_str() {
-            "always_on" => Sampler::AlwaysOn,
-            "always_off" => Sampler::AlwaysOff,
-            "traceidratio" => ratio,
-            "parentbased_always_off" => Sampler::ParentBased(Box::new(Sampler::AlwaysOff)),
-            "parentbased_traceidratio" => Sampler::ParentBased(Box::new(ratio)),
-            _ => Sampler::ParentBased(Box::new(Sampler::AlwaysOn)),
-        }
+        let expected = "always_on, always_off or traceidratio, optionally with the prefix parentbased_";
+        let sampler = self.parse("OTEL_TRACES_SAMPLER", expected, |name| match &*name.to_ascii_lowercase() {
+            "always_on" => Some(Sampler::AlwaysOn),
+            "always_off" => Some(Sampler::AlwaysOff),
+            "traceidratio" => Some(ratio()),
+            "parentbased_always_on" => Some(parent_based(Sampler::AlwaysOn)),
+            "parentbased_always_off" => Some(parent_based(Sampler::AlwaysOff)),
+            "parentbased_traceidratio" => Some(parent_based(ratio())),
+            _ => None,
+        });
+        sampler.unwrap_or_else(|| parent_based(Sampler::AlwaysOn))
     }
 
     pub(super) fn batch_config(&self) -> BatchConfig {
@@ -64,6 +67,17 @@ impl Variables {
     }
 
     fn number<T: FromStr>(&self, name: &str) -> Option<T> {
-        self.0.get(name)?.parse().ok()
+        self.parse(name, "a number", |value| value.parse().ok())
+    }
+
+    /// Parses a variable unless it is unset or empty, and warns if its value is invalid.
+    fn parse<T>(&self, name: &str, expected: &str, parse: impl FnOnce(&str) -> Option<T>) -> Option<T> {
+        let value = self.0.get(name).filter(|value| !value.is_empty())?;
+
+        let parsed = parse(value);
+        if parsed.is_none() {
+            tracing::warn!(value, "ignoring invalid {name}; expected {expected}");
+        }
+        parsed
     }
 }

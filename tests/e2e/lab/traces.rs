@@ -83,7 +83,8 @@ fn a_relayed_connect_is_one_trace_and_a_private_node_exports_nothing() {
         let mut command = host.command(meetpoint());
         command
             .env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{ip}:4318"))
-            .env("OTEL_SERVICE_NAME", service);
+            .env("OTEL_SERVICE_NAME", service)
+            .env("OTEL_TRACES_SAMPLER", "sometimes");
         command
     };
     let data = tempfile::tempdir().expect("a directory");
@@ -94,6 +95,7 @@ fn a_relayed_connect_is_one_trace_and_a_private_node_exports_nothing() {
     second.event("classified");
     let mut first = Node::start(traced(&alice, "alice"), &url, "alice", Some(&token), &["--connect", "bob"]);
     first.event("echo");
+    first.process.expect_log("ignoring invalid OTEL_TRACES_SAMPLER", STEP_TIMEOUT).unwrap();
     for process in [&mut first.process, &mut second.process, &mut server.process] {
         assert_eq!(process.terminate().expect("a clean end").code(), Some(0));
     }
