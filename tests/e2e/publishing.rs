@@ -3,6 +3,7 @@
 mod access;
 mod authority;
 mod devices;
+mod handshake;
 mod http;
 mod proxies;
 mod tls_server;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use meetpoint_acme::{ACME_PROTOCOL, Certificates};
 use meetpoint_io::tasks::Tasks;
-use meetpoint_io::tls::crypto_provider;
+use meetpoint_io::tls::listener_provider;
 use meetpoint_relay::{ConnectionLimiter, ConnectionPermit, HandshakeQueue, LimitReached};
 use parking_lot::RwLock;
 use rustls::ServerConfig;
@@ -53,7 +53,7 @@ impl Ingress {
         max_per_source: usize,
         tasks: Tasks,
     ) -> io::Result<Arc<Self>> {
-        let builder = ServerConfig::builder_with_provider(Arc::new(crypto_provider()));
+        let builder = ServerConfig::builder_with_provider(Arc::new(listener_provider()));
         let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
         let mut tls = builder.with_no_client_auth().with_cert_resolver(certificates.clone());
         tls.alpn_protocols = [HTTP2, HTTP1, b"http/1.0", ACME_PROTOCOL].map(<[u8]>::to_vec).into();

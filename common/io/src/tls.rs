@@ -21,6 +21,7 @@ use rustls::sign::SigningKey;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 pub use self::roots::TrustedRoots;
+use crate::post_quantum::X25519MLKEM768;
 
 /// The certificate that a server presents, with the other arguments of [`ServerCertVerifier::verify_server_cert`].
 #[derive(Debug, Clone, Copy)]
@@ -37,13 +38,24 @@ pub struct ServerCertificate<'a> {
     pub now: UnixTime,
 }
 
-/// Returns the cryptography for all TLS and QUIC connections, which is that of ring.
+/// Returns the cryptography of ring, which only has classical key exchanges.
 ///
-/// It has no post-quantum key exchange. [`crate::post_quantum`] provides one.
+/// TLS clients use it unchanged. Listeners and connections between peers add [`X25519MLKEM768`].
 #[must_use]
-#[expect(deprecated, reason = "we add the post-quantum key exchange whose absence rustls warns about")]
+#[expect(deprecated, reason = "rustls warns that ring has no post-quantum key exchange")]
 pub fn crypto_provider() -> CryptoProvider {
     ring::default_provider()
+}
+
+/// Returns the cryptography for TLS listeners, which also accept [`X25519MLKEM768`].
+///
+/// Browsers only send key shares for that group and for X25519. Because rustls prefers P-384 to
+/// X25519, a listener without the hybrid group would need another round trip to request a share.
+#[must_use]
+pub fn listener_provider() -> CryptoProvider {
+    let mut provider = crypto_provider();
+    provider.kx_groups.insert(0, X25519MLKEM768);
+    provider
 }
 
 /// A configuration for TLS 1.2 and 1.3 that accepts a certificate if `check` does.

@@ -26,7 +26,7 @@ use std::time::Duration;
 use meetpoint_acme::{HostName, is_validation};
 use meetpoint_io::file::Stamp;
 use meetpoint_io::tls::Validity;
-use meetpoint_io::tls::crypto_provider;
+use meetpoint_io::tls::{crypto_provider, listener_provider};
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::seed::Host;
 use meetpoint_raft_types::MoveAside;
@@ -195,11 +195,8 @@ impl Identity {
         self: &Arc<Self>,
         protocols: &[&[u8]],
     ) -> Result<Arc<ServerConfig>, IdentityError> {
-        let mut provider = crypto_provider();
-        provider.kx_groups.insert(0, meetpoint_io::post_quantum::X25519MLKEM768);
-
-        let builder =
-            ServerConfig::builder_with_provider(Arc::new(provider)).with_safe_default_protocol_versions()?;
+        let provider = Arc::new(listener_provider());
+        let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         let resolver = Arc::clone(self);
         let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
