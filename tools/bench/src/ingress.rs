@@ -89,6 +89,8 @@ impl Running<'_> {
         h2load.args(["--h1", &format!("--clients={visitors}"), &format!("--duration={}", self.seconds)]);
         h2load
             .args([&format!("--warm-up-time={WARM_UP_S}"), &format!("--connect-to={}:443", SERVER_ADDRS[0])]);
+        // Meetpoint would select P-384, with which h2load needs several seconds for its handshakes.
+        h2load.arg("--groups=X25519");
         h2load.arg("--log-file").arg(&log).args(more).arg(format!("https://{HOST}/small"));
         let mut h2load = Process::spawn("h2load", &mut h2load)?;
         let timeout = Duration::from_secs(WARM_UP_S + self.seconds + 60);
