@@ -10,7 +10,7 @@ use crate::HarnessError;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// Runs the commands of the [`workload`] until standard input is closed.
+/// Runs the commands of the workload until standard input is closed.
 pub fn run() -> Result<(), HarnessError> {
     let runtime = tokio::runtime::Runtime::new().map_err(HarnessError::io("a runtime"))?;
     runtime.block_on(workload::run()).map_err(|error| HarnessError::Unexpected(error.to_string()))
