@@ -4,6 +4,7 @@
 //! the proof is bound to the TLS session's keys, which rules out a man in the middle. After the proof both sides announce their releases.
 
 use std::io;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::secret::SecretKey;
@@ -26,7 +27,7 @@ use crate::release::{ALPN, Release, STORE_GROUPS, TERMINATES_CLIENTS};
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time limit for an answer or a report of progress. Some disks need most of a second for a sync now and then.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The interval of those reports, which are empty frames, while a request arrives.
+/// The interval of those reports, which are empty frames.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// The idle time before a TCP keepalive, and between two of them.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -170,6 +171,22 @@ impl Channel {
             self.stream.read_exact(part).await?;
         }
         from_bytes(&body)
+    }
+
+    /// Runs `work` to its end, and reports progress meanwhile, so that the caller neither gives up
+    /// nor repeats its request.
+    pub(crate) async fn report_progress_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+
+        while self.speaks(STORE_GROUPS) {
+            if let Ok(output) = timeout(PROGRESS_INTERVAL, &mut work).await {
+                return output;
+            }
+            if self.send_frame(&[]).await.is_err() {
+                break;
+            }
+        }
+        work.await
     }
 
     /// Whether the other server knows this version of the messages.

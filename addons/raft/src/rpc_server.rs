@@ -144,7 +144,7 @@ impl RpcServer {
                     return channel.send(&Response::Failed(error.to_string())).await;
                 }
                 Request::Process(path) => {
-                    let answer = self.handler.process(&path).await;
+                    let answer = channel.report_progress_during(self.handler.process(&path)).await;
                     answer.map(|ProcessResponse { status, media_type, body }| Response::Process {
                         status,
                         media_type,

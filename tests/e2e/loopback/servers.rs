@@ -25,6 +25,7 @@ mod log_rules;
 mod logs;
 mod membership;
 mod notifications;
+mod reloads;
 mod rights;
 mod rooms;
 mod scoped_tokens;
