@@ -64,7 +64,7 @@ const PAGE_SUBSET: [&str; 7] = [
 ];
 
 /// Cases that have found a bug. [`pairwise`] plays them too.
-const REGRESSIONS: [&str; 11] = [
+const REGRESSIONS: [&str; 12] = [
     // An allocation that was abandoned during the outage blocked the node's socket at the relay.
     "public/symmetric/cut-server-37s",
     // The path stayed on its standby relay, and the control connection resumed in only one direction.
@@ -85,6 +85,8 @@ const REGRESSIONS: [&str; 11] = [
     "two-seeds/nat/drain-server-59s+cut-seed-16s",
     // The browser delayed new WebSockets, because many had failed during the outage.
     "firefox:nginx/no-udp/kill-server-70s",
+    // The handshakes of abandoned WebSockets used up the browser's connections to the server.
+    "firefox:own-address/symmetric/cut-node-70s",
 ];
 
 /// Added to each time bound in the subsets, which must also pass on slow and shared machines.

@@ -1,96 +1,183 @@
 //! Keeps a page from opening WebSockets to a server that is down.
 //!
-//! Browsers delay new WebSockets after repeated failures (RFC 6455, section 7.2.3): Chromium by up
-//! to 5 s, and Firefox by up to a minute. Failed HTTP requests have no such penalty, so a page
-//! polls `/healthz` during an outage. Like the penalty, the state is shared by all its nodes.
+//! WebSockets that do not open delay later ones in two ways:
+//!
+//! * Browsers back off after repeated failures (RFC 6455, section 7.2.3): Chromium by up to 5 s,
+//!   and Firefox by up to a minute.
+//! * Firefox continues the TCP handshake of an abandoned WebSocket for up to 90 s. Six of those
+//!   block new connections to the server until TCP retransmits, which can take half a minute.
+//!
+//! A page avoids both by polling `/healthz` during an outage. Like the delays, the state is shared
+//! by all its nodes.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use js_sys::{JSON, Promise};
+use js_sys::{JSON, Promise, Reflect};
 use meetpoint_io::time::{Instant, sleep, timeout};
 use meetpoint_io::web::{global, property, resolve};
 use meetpoint_proto::SortedMap;
 use parking_lot::Mutex;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use wasm_bindgen::prelude::*;
 
 use crate::server::url::ServerUrl;
 
-/// Polling starts after this many failed WebSockets, for which the penalty is still negligible.
-const MAX_FAILURES: u32 = 2;
+/// Polling starts after this many failed WebSockets, for which the backoff is still negligible.
+const MAX_FAILED: u32 = 2;
+/// Firefox also polls after this many abandoned WebSockets, which leaves room for a new one. Until
+/// then, WebSockets are preferable, because a request may reuse an HTTP/2 connection that is dead.
+const MAX_ABANDONED: u32 = 4;
 /// A WebSocket is tried after this time even if polling still fails. By then, Firefox has forgotten
-/// the earlier failures.
+/// the earlier failures, and its oldest handshakes are expiring.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(70);
-/// Polling stops if a request takes longer, because further requests would queue behind it.
-const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+/// A request that takes longer does not confirm that the server is still rejecting connections.
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The first request waits for this long, so that it does not compete with the first connections.
 const TRIAL_DELAY: Duration = Duration::from_secs(2);
 
 /// Whether a request has succeeded. A content security policy or a proxy may block all of them.
 static CAN_POLL: AtomicBool = AtomicBool::new(false);
-/// The recent failures of each server, by its URL.
-static FAILURES: Mutex<SortedMap<String, Failures>> = Mutex::new(SortedMap::new());
+/// The servers with pending attempts or recent failures, by their URL.
+static SERVERS: Mutex<SortedMap<String, Server>> = Mutex::new(SortedMap::new());
 
+/// An attempt to open a WebSocket. Dropping it without an outcome records that it was abandoned.
+pub(super) struct Attempt {
+    url: String,
+    has_opened: Option<bool>,
+    _turn: Option<OwnedMutexGuard<()>>,
+}
+
+impl Attempt {
+    /// Waits until a WebSocket may be opened. Returns `None` if the server is down.
+    pub(super) async fn begin(server: &ServerUrl) -> Option<Self> {
+        let url = server.to_string();
+        let can_poll = CAN_POLL.load(Relaxed);
+
+        if can_poll && with_server(&url, |server| server.failures.failed) >= MAX_FAILED {
+            if matches!(timeout(REJECTION_TIMEOUT, is_healthy(&url)).await, Ok(false)) {
+                return None;
+            }
+            with_server(&url, |server| server.failures.failed = 0);
+        }
+
+        // In Chromium, it is an aborted request whose handshake continues, so polling would delay
+        // the recovery from a silent outage.
+        if !can_poll || !is_firefox() {
+            return Some(Self { url, has_opened: None, _turn: None });
+        }
+
+        loop {
+            let turn = with_server(&url, |server| Arc::clone(&server.turn)).lock_owned().await;
+            if with_server(&url, |server| server.failures.abandoned) < MAX_ABANDONED {
+                return Some(Self { url, has_opened: None, _turn: Some(turn) });
+            }
+
+            drop(turn);
+            if !is_healthy(&url).await {
+                return None;
+            }
+            with_server(&url, |server| server.failures.abandoned = 0);
+        }
+    }
+
+    /// Records the outcome. If the WebSocket has opened, this also finds out whether polling works.
+    pub(super) fn finish(mut self, has_opened: bool) {
+        self.has_opened = Some(has_opened);
+
+        // Node.js has no origin, and does not delay WebSockets.
+        if has_opened && global("origin").is_string() && !CAN_POLL.load(Relaxed) {
+            let url = self.url.clone();
+            tokio::spawn(async move {
+                sleep(TRIAL_DELAY).await;
+                let has_succeeded = is_healthy(&url).await;
+                CAN_POLL.fetch_or(has_succeeded, Relaxed);
+            });
+        }
+    }
+}
+
+impl Drop for Attempt {
+    fn drop(&mut self) {
+        with_server(&self.url, |Server { failures, .. }| {
+            failures.latest = Some(Instant::now());
+
+            match self.has_opened {
+                Some(true) => *failures = Failures::default(),
+                Some(false) => failures.failed = failures.failed.saturating_add(1),
+                None => failures.abandoned = failures.abandoned.saturating_add(1),
+            }
+        });
+    }
+}
+
+#[derive(Default)]
+struct Server {
+    /// Firefox opens one WebSocket to a server at a time (RFC 6455, section 4.1). Attempts wait
+    /// here instead, so that only those that have reached the network count as abandoned.
+    turn: Arc<AsyncMutex<()>>,
+    failures: Failures,
+}
+
+/// The recent WebSockets to a server that have not opened.
+#[derive(Default)]
 struct Failures {
-    count: u32,
-    latest: Instant,
+    failed: u32,
+    abandoned: u32,
+    latest: Option<Instant>,
+}
+
+/// Removes the expired failures, and then calls `access` with the state of a server.
+fn with_server<T>(url: &str, access: impl FnOnce(&mut Server) -> T) -> T {
+    let mut servers = SERVERS.lock();
+
+    servers.retain(|_, server| {
+        let has_failed = server.failures.latest.is_some_and(|time| time.elapsed() < FAILURE_LIFETIME);
+        if !has_failed {
+            server.failures = Failures::default();
+        }
+        has_failed || Arc::strong_count(&server.turn) > 1
+    });
+
+    access(servers.get_or_default(url.to_owned()))
+}
+
+fn is_firefox() -> bool {
+    let agent = property(&global("navigator"), "userAgent").as_string();
+    agent.is_some_and(|agent| agent.contains("Firefox/"))
+}
+
+/// Requests `/healthz`. Dropping the future aborts the request.
+async fn is_healthy(url: &str) -> bool {
+    let controller = AbortOnDrop(AbortController::new());
+    let request = JSON::parse(r#"{ "method": "HEAD", "cache": "no-store" }"#).and_then(|options| {
+        Reflect::set(&options, &"signal".into(), &property(&controller.0, "signal"))?;
+        fetch(&format!("{url}/healthz"), &options)
+    });
+    let Ok(request) = request else { return false };
+
+    resolve(request).await.is_ok_and(|response| property(&response, "ok").is_truthy())
+}
+
+struct AbortOnDrop(AbortController);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 #[wasm_bindgen]
 extern "C" {
     #[wasm_bindgen(catch)]
     fn fetch(url: &str, options: &JsValue) -> Result<Promise, JsValue>;
-}
 
-/// Returns whether WebSockets to the server have failed repeatedly, and a request fails too.
-pub(super) async fn is_ongoing(server: &ServerUrl) -> bool {
-    let server = server.to_string();
-    if recent_failures(&server) < MAX_FAILURES || !CAN_POLL.load(Relaxed) {
-        return false;
-    }
+    type AbortController;
 
-    // The task records the outcome even if the node abandons this attempt.
-    let poll = tokio::spawn(async move {
-        let is_down = matches!(timeout(POLL_TIMEOUT, is_healthy(&server)).await, Ok(false));
-        if !is_down {
-            FAILURES.lock().remove(&server);
-        }
-        is_down
-    });
-    poll.await.unwrap_or(false)
-}
+    #[wasm_bindgen(constructor)]
+    fn new() -> AbortController;
 
-pub(super) fn record_failure(server: &ServerUrl) {
-    let server = server.to_string();
-    let count = recent_failures(&server).saturating_add(1);
-    FAILURES.lock().insert(server, Failures { count, latest: Instant::now() });
-}
-
-/// Records that a WebSocket has opened. Until a request has succeeded, this also tries one.
-pub(super) fn record_success(server: &ServerUrl) {
-    let server = server.to_string();
-    FAILURES.lock().remove(&server);
-
-    // Node.js has no origin, and does not delay WebSockets.
-    if global("origin").is_string() && !CAN_POLL.load(Relaxed) {
-        tokio::spawn(async move {
-            sleep(TRIAL_DELAY).await;
-            let has_succeeded = is_healthy(&server).await;
-            CAN_POLL.fetch_or(has_succeeded, Relaxed);
-        });
-    }
-}
-
-fn recent_failures(server: &str) -> u32 {
-    let mut servers = FAILURES.lock();
-    servers.retain(|_, failures| failures.latest.elapsed() < FAILURE_LIFETIME);
-    servers.get(server).map_or(0, |failures| failures.count)
-}
-
-async fn is_healthy(server: &str) -> bool {
-    let request = JSON::parse(r#"{ "method": "HEAD", "cache": "no-store" }"#)
-        .and_then(|options| fetch(&format!("{server}/healthz"), &options));
-    let Ok(request) = request else { return false };
-
-    resolve(request).await.is_ok_and(|response| property(&response, "ok").is_truthy())
+    #[wasm_bindgen(method)]
+    fn abort(this: &AbortController);
 }

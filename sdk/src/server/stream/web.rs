@@ -15,6 +15,7 @@ mod outage;
 use error::CONTROL_PATH;
 pub use error::{OpenError, OpenStage};
 pub(crate) use options::{ClosesConnections, OPEN_TIMEOUT, OpenOptions};
+use outage::Attempt;
 
 /// A page cannot read the response in which a seed or a proxy reports this.
 const SEED_HINT: &str = "If this is a seed or a reverse proxy, the server behind it may be down";
@@ -37,26 +38,33 @@ pub(super) async fn open_websocket(
         return Err(forbidden(reason.to_owned()));
     }
 
-    if outage::is_ongoing(server).await {
-        return Err(OpenError::Upgrade { server: server.clone(), hint: likely_causes(server) });
-    }
-
     let scheme = if server.tls { "wss" } else { "ws" };
     let url = format!("{scheme}://{}{CONTROL_PATH}{query}", server.authority());
-    let socket = WebSocket::connect(&url, protocols).map_err(forbidden)?;
 
-    let hint = match timeout(OPEN_TIMEOUT, socket.opened()).await {
-        Ok(true) => {
-            outage::record_success(server);
-            return Ok(socket);
-        }
-        Ok(false) => {
-            outage::record_failure(server);
-            likely_causes(server)
-        }
+    let hint = match timeout(OPEN_TIMEOUT, try_open(server, &url, protocols)).await {
+        Ok(Ok(Some(socket))) => return Ok(socket),
+        Ok(Ok(None)) => likely_causes(server),
+        Ok(Err(reason)) => return Err(forbidden(reason)),
         Err(_) => format!("timed out after {OPEN_TIMEOUT:?}; {}", likely_causes(server)),
     };
     Err(OpenError::Upgrade { server: server.clone(), hint })
+}
+
+/// Returns `None` if the WebSocket does not open, and an error if the browser forbids it.
+async fn try_open(server: &ServerUrl, url: &str, protocols: &[&str]) -> Result<Option<WebSocket>, String> {
+    let Some(attempt) = Attempt::begin(server).await else { return Ok(None) };
+
+    let socket = match WebSocket::connect(url, protocols) {
+        Ok(socket) => socket,
+        Err(reason) => {
+            attempt.finish(false);
+            return Err(reason);
+        }
+    };
+
+    let has_opened = socket.opened().await;
+    attempt.finish(has_opened);
+    Ok(has_opened.then_some(socket))
 }
 
 fn likely_causes(server: &ServerUrl) -> String {
