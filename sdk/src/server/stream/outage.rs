@@ -24,9 +24,7 @@ use wasm_bindgen::prelude::*;
 
 use crate::server::url::ServerUrl;
 
-/// Polling starts after this many failed WebSockets, for which the backoff is still negligible.
-const MAX_FAILED: u32 = 2;
-/// Firefox also polls after this many abandoned WebSockets, which leaves room for a new one. Until
+/// Firefox polls after this many abandoned WebSockets, which leaves room for a new one. Until
 /// then, WebSockets are preferable, because a request may reuse an HTTP/2 connection that is dead.
 const MAX_ABANDONED: u32 = 4;
 /// A WebSocket is tried after this time even if polling still fails. By then, Firefox has forgotten
@@ -53,32 +51,34 @@ impl Attempt {
     /// Waits until a WebSocket may be opened. Returns `None` if the server is down.
     pub(super) async fn begin(server: &ServerUrl) -> Option<Self> {
         let url = server.to_string();
-        let can_poll = CAN_POLL.load(Relaxed);
-
-        if can_poll && with_server(&url, |server| server.failures.failed) >= MAX_FAILED {
-            if matches!(timeout(REJECTION_TIMEOUT, is_healthy(&url)).await, Ok(false)) {
-                return None;
-            }
-            with_server(&url, |server| server.failures.failed = 0);
+        if !CAN_POLL.load(Relaxed) {
+            return Some(Self { url, has_opened: None, _turn: None });
         }
 
         // In Chromium, it is an aborted request whose handshake continues, so polling would delay
         // the recovery from a silent outage.
-        if !can_poll || !is_firefox() {
-            return Some(Self { url, has_opened: None, _turn: None });
-        }
+        let is_firefox = is_firefox();
 
         loop {
-            let turn = with_server(&url, |server| Arc::clone(&server.turn)).lock_owned().await;
-            if with_server(&url, |server| server.failures.abandoned) < MAX_ABANDONED {
-                return Some(Self { url, has_opened: None, _turn: Some(turn) });
-            }
+            let queue = with_server(&url, |server| Arc::clone(&server.turn));
+            let turn = if is_firefox { Some(queue.lock_owned().await) } else { None };
+            let Failures { has_failed, abandoned, .. } = with_server(&url, |server| server.failures);
 
-            drop(turn);
-            if !is_healthy(&url).await {
-                return None;
+            if has_failed {
+                drop(turn);
+                if matches!(timeout(REJECTION_TIMEOUT, is_healthy(&url)).await, Ok(false)) {
+                    return None;
+                }
+                with_server(&url, |server| server.failures.has_failed = false);
+            } else if is_firefox && abandoned >= MAX_ABANDONED {
+                drop(turn);
+                if !is_healthy(&url).await {
+                    return None;
+                }
+                with_server(&url, |server| server.failures.abandoned = 0);
+            } else {
+                return Some(Self { url, has_opened: None, _turn: turn });
             }
-            with_server(&url, |server| server.failures.abandoned = 0);
         }
     }
 
@@ -105,7 +105,7 @@ impl Drop for Attempt {
 
             match self.has_opened {
                 Some(true) => *failures = Failures::default(),
-                Some(false) => failures.failed = failures.failed.saturating_add(1),
+                Some(false) => failures.has_failed = true,
                 None => failures.abandoned = failures.abandoned.saturating_add(1),
             }
         });
@@ -115,15 +115,17 @@ impl Drop for Attempt {
 #[derive(Default)]
 struct Server {
     /// Firefox opens one WebSocket to a server at a time (RFC 6455, section 4.1). Attempts wait
-    /// here instead, so that only those that have reached the network count as abandoned.
+    /// here instead, so that each sees the earlier outcomes, and waiting ones are not counted.
     turn: Arc<AsyncMutex<()>>,
     failures: Failures,
 }
 
 /// The recent WebSockets to a server that have not opened.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 struct Failures {
-    failed: u32,
+    /// One failure starts the polling, because Firefox has already counted each open WebSocket that
+    /// the outage has broken.
+    has_failed: bool,
     abandoned: u32,
     latest: Option<Instant>,
 }
@@ -133,11 +135,11 @@ fn with_server<T>(url: &str, access: impl FnOnce(&mut Server) -> T) -> T {
     let mut servers = SERVERS.lock();
 
     servers.retain(|_, server| {
-        let has_failed = server.failures.latest.is_some_and(|time| time.elapsed() < FAILURE_LIFETIME);
-        if !has_failed {
+        let is_recent = server.failures.latest.is_some_and(|time| time.elapsed() < FAILURE_LIFETIME);
+        if !is_recent {
             server.failures = Failures::default();
         }
-        has_failed || Arc::strong_count(&server.turn) > 1
+        is_recent || Arc::strong_count(&server.turn) > 1
     });
 
     access(servers.get_or_default(url.to_owned()))
