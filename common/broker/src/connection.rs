@@ -241,7 +241,11 @@ impl Broker {
                 None => !presence.addresses.is_observed(),
             });
 
+        // A member that has been asked to move closes its connection before it opens the next one.
+        let may_be_moving = self.is_draining && self.site(conn).is_none();
+
         let departure = match cause {
+            _ if may_be_moving => Departure::CutOff,
             Disconnect::Exited if !may_lack_udp => Departure::Exited,
             Disconnect::Exited | Disconnect::Unknown => Departure::Silent,
             Disconnect::CutOff => Departure::CutOff,

@@ -206,9 +206,7 @@ impl Broker {
             Input::Refused { conn, code, detail } => self.handle_registry_rejection(now, conn, code, detail),
             Input::Held { conn, wait } => self.hold_join(now, conn, wait),
             Input::Absent { conn, request, registered, refusal } => {
-                if !registered.is_some_and(|node| self.await_return(now, conn, request, Some(node))) {
-                    self.reject_absent_peer(conn, request, refusal);
-                }
+                self.handle_absent_peer(now, conn, request, registered, refusal);
             }
             Input::Credential { conn, credential } => self.handle_stun_credential(now, conn, credential),
             Input::Observed { presence, source } => {

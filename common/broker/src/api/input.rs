@@ -531,7 +531,7 @@ impl Stamp {
 pub enum Disconnect {
     /// The node's operating system closed the socket, which means that the process has exited.
     Exited,
-    /// A seed, server or proxy that carried the connection has failed.
+    /// A seed, server or proxy that carried the connection has failed or is draining.
     CutOff,
     /// The node may still be running.
     Unknown,

@@ -134,10 +134,6 @@ impl Broker {
         }
     }
 
-    pub(crate) fn is_queued(&self, conn: ConnId, request: u32) -> bool {
-        self.request(conn, request).is_some_and(|pending| pending.place.is_some())
-    }
-
     fn is_busy(&self, now: Instant, conn: ConnId) -> bool {
         let Some(presence) = self.presence(conn) else { return false };
         let running = presence.introductions.ticket_count();

@@ -226,10 +226,27 @@ impl Broker {
         self.presence(conn)?.access.watched.contains_key(&node).then_some(node)
     }
 
-    /// Rejects a request after the registry lookup has found the peer to be unknown or offline.
+    /// Handles the result of a registry lookup. It only applies if the peer has not joined meanwhile.
+    pub(crate) fn handle_absent_peer(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        request: u32,
+        registered: Option<NodeId>,
+        refusal: Refusal,
+    ) {
+        let Some(Request { peer, place: None, .. }) = self.request(conn, request) else { return };
+
+        if !matches!(self.resolve_target(now, conn, peer), Err(ResolveError::Unavailable)) {
+            self.try_introduce(now, conn, request);
+        } else if registered.is_none() || !self.await_return(now, conn, request, registered) {
+            self.reject_absent_peer(conn, request, refusal);
+        }
+    }
+
+    /// Rejects a request for a peer that is unknown or offline.
     pub(crate) fn reject_absent_peer(&mut self, conn: ConnId, request: u32, refusal: Refusal) {
-        // If the request is queued, the peer has joined during the lookup.
-        if self.is_queued(conn, request) || !self.remove_request(conn, request) {
+        if !self.remove_request(conn, request) {
             return;
         }
 

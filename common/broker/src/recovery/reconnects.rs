@@ -6,8 +6,8 @@
 //! elapsed since the broker started. There is no wait if the peer has already rejoined and left
 //! again.
 //!
-//! Requests also wait for a peer that was disconnected by a seed, server or proxy failure, or
-//! that lost its connection while it was overloaded.
+//! Requests also wait for a peer that was disconnected by a seed, server or proxy failure, that has
+//! left a draining server, or that lost its connection while it was overloaded.
 //!
 //! When a leader fails, all of its nodes rejoin at once. The broker prioritizes nodes that are the
 //! target of a pending request. Until those nodes have rejoined, it withholds the `challenge`

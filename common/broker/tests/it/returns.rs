@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use meetpoint_broker::{ClusterConfig, ConnId, Disconnect, Input, Limits, Output};
-use meetpoint_proto::wire::{ClientMessage, ServerMessage};
+use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{Code, EffectiveNetwork, NodeId};
 
 use crate::rig::{Rig, addr, config, connect, key};
@@ -83,6 +83,38 @@ fn the_cause_of_a_disconnect_decides_what_peers_are_told_and_whether_callers_wai
 
         assert_eq!(rig.connect_failure(asker), (!waits).then_some(Code::PeerOffline), "{cause:?}");
     }
+}
+
+#[test]
+fn a_request_waits_for_a_peer_that_has_left_a_draining_server() {
+    let (rig, asker) = asking(|rig| {
+        rig.pass(Limits::default().return_timeout);
+        let conn = join(rig, 2);
+
+        rig.feed(Input::Drain { until: rig.now + Duration::from_secs(5) });
+        rig.exit(conn);
+    });
+
+    assert_eq!(rig.connect_failure(asker), None);
+}
+
+#[test]
+fn a_lookup_does_not_fail_a_request_whose_peer_has_joined_meanwhile() {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    rig.pass(Limits::default().return_timeout);
+    let asker = join(&mut rig, 1);
+
+    // Taking the output here keeps the rig from responding to it.
+    rig.broker.handle(rig.now, Input::Message { conn: asker, message: connect("node-2", false) });
+    let Some(Output::Search { conn, request, .. }) = rig.broker.poll_output() else { panic!("no lookup") };
+
+    let peer = rig.join(2, "10.0.0.1:5000", "10.0.0.1");
+    rig.feed(Input::Absent { conn, request, registered: None, refusal: Refusal::new(Code::PeerOffline) });
+
+    let host = vec![addr("10.0.0.1:4002")];
+    rig.say(peer, ClientMessage::Candidates { host, relay: Vec::new(), mapped: Vec::new() });
+    rig.live(Duration::from_secs(1));
+    assert_eq!((rig.introductions(asker).len(), rig.connect_failure(asker)), (1, None));
 }
 
 #[test]

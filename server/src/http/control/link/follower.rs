@@ -83,6 +83,8 @@ struct State {
     is_crowded: bool,
     /// The leader has sent [`TAKES_REPORTS`] on the present link.
     takes_reports: bool,
+    /// This server has asked its members to move.
+    is_draining: bool,
     /// Whether a link has ended, and the next one has not resumed all connections yet.
     is_resuming: bool,
     /// When the last frame of the present link came.
@@ -165,7 +167,10 @@ impl HeldConnections {
     pub(crate) fn announce_drain(&self, until: std::time::Instant) {
         let in_ms = millis(until.saturating_duration_since(std::time::Instant::now()));
         let text: Arc<str> = encode(&ServerMessage::Draining { in_ms }).into();
-        for held in self.state.lock().held.values_mut().filter(|held| held.record.is_some()) {
+
+        let mut state = self.state.lock();
+        state.is_draining = true;
+        for held in state.held.values_mut().filter(|held| held.record.is_some()) {
             held.deliver(Arc::clone(&text));
         }
     }
@@ -386,6 +391,11 @@ impl HeldConnections {
 
         if too_slow.is_cancelled() {
             self.report(Up::LimitReached { id, limit: HeldLimit::SendQueue }).await;
+        }
+
+        let is_draining = self.state.lock().is_draining;
+        if is_draining {
+            self.report(Up::Moving { id }).await;
         }
 
         // The leader takes `Closed` alone for an exit. Only one that delegates pings knows `Silent`.

@@ -27,7 +27,7 @@ use crate::http::control::secret_proof::Verdict;
 /// ignores that, whereas an unknown variant would break the link.
 pub(super) const TAKES_ORDERS: u64 = u64::MAX;
 
-/// A leader that accepts [`Up::Arrived`] and [`Up::LimitReached`] announces that in the same way.
+/// A leader that accepts [`Up::Arrived`] and the variants after it announces that in the same way.
 pub(super) const TAKES_REPORTS: u64 = u64::MAX;
 
 /// The most messages in one frame.
@@ -136,6 +136,10 @@ pub(super) enum Up {
     LimitReached {
         id: u64,
         limit: HeldLimit,
+    },
+    /// The node has left a draining server, and is expected at another. Only after [`TAKES_REPORTS`].
+    Moving {
+        id: u64,
     },
 }
 

@@ -202,6 +202,11 @@ impl Link {
                 broker.closed(conn, Disconnect::Exited).await?;
                 conns.remove(&id);
             }
+            Up::Moving { id } if let Some(conn) = conns.get(&id).copied() => {
+                self.joining.lock().remove(&id);
+                broker.closed(conn, Disconnect::CutOff).await?;
+                conns.remove(&id);
+            }
             // The connection was refused.
             Up::Text { .. }
             | Up::TooLarge { .. }
@@ -209,7 +214,8 @@ impl Link {
             | Up::Closed { .. }
             | Up::RoundTrip { .. }
             | Up::Silent { .. }
-            | Up::LimitReached { .. } => {}
+            | Up::LimitReached { .. }
+            | Up::Moving { .. } => {}
         }
         Ok(())
     }
