@@ -48,7 +48,7 @@ pub(crate) enum Action {
     /// The router of the node network drops all UDP, and a restart of the server makes the nodes
     /// rejoin meanwhile.
     RestartWithoutUdp,
-    /// The server is restarted without `--public`, and then with it again.
+    /// The server is restarted with a private seed instead of `--public`, and then as before.
     StartPrivate,
 }
 
@@ -321,7 +321,8 @@ impl<'a> Fault<'a> {
             }
             Action::StartPrivate => {
                 self.victim().program.kill();
-                self.victim().program.start_without("--public");
+                // Without either flag, the server would keep its public seed.
+                self.victim().program.start_replacing("--public", ["--seed", "local@127.0.0.1:8080"]);
             }
         }
     }

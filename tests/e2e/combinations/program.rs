@@ -60,11 +60,11 @@ impl Program {
         self.spawn(&self.words);
     }
 
-    /// Like [`Self::start`], but omits a flag and its value this time.
-    pub(crate) fn start_without(&self, flag: &str) {
+    /// Like [`Self::start`], but replaces a flag and its value this time.
+    pub(crate) fn start_replacing(&self, flag: &str, replacement: [&str; 2]) {
         let mut words = self.words.clone();
         let position = words.iter().position(|word| word == flag).expect("the program has this flag");
-        words.drain(position..position + 2);
+        words.splice(position..position + 2, replacement.map(Into::into));
 
         self.spawn(&words);
     }
