@@ -55,8 +55,8 @@ impl Attempt {
             return Some(Self { url, has_opened: None, _turn: None });
         }
 
-        // In Chromium, it is an aborted request whose handshake continues, so polling would delay
-        // the recovery from a silent outage.
+        // Chromium recovers from a silent outage more slowly if it polls, so only Firefox limits
+        // its abandoned WebSockets.
         let is_firefox = is_firefox();
 
         loop {
